@@ -188,8 +188,9 @@ impl Policy {
             return Err("`addresses` admits all other clients too; end it with [\"deny\", \"all\"]".to_owned());
         }
         let names = self.request.iter().map(|[name, _]| name).chain(self.response.iter().map(|[_, name, _]| name));
-        let of_keys = self.api_key.iter().flat_map(|key| key.consumer.iter().chain([&key.header]));
-        if let Some(name) = names.chain(of_keys).chain(&self.address_header).find(|name| !text::is_token(name)) {
+        let api_key_headers = self.api_key.iter().flat_map(|key| key.consumer.iter().chain([&key.header]));
+        if let Some(name) = names.chain(api_key_headers).chain(&self.address_header).find(|name| !text::is_token(name))
+        {
             return Err(format!("`{name}` is not a header name"));
         }
         let is_response = |response: &FixedResponse| {

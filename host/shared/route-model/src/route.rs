@@ -158,7 +158,7 @@ impl Route {
         };
         // The ranks of a match are never positive.
         entries.order = self.yields.then_some(1).into_iter().chain(self.matching.order()).collect();
-        entries.check_readings(format!("{listener}|"));
+        entries.guard_all_spellings(format!("{listener}|"));
         let decoded = decoded_path(&lookup.path).filter(|_| entries.guard);
         for spelling in decoded.map(|path| Lookup { path, ..lookup.clone() }).iter().chain([lookup]) {
             self.add_candidates(listener, spelling, &mut entries)?;
@@ -181,7 +181,7 @@ impl Route {
         }
         let (tests, targets) = self.stored_texts(lookup, &mut entries.fragments)?;
         let value = self.value(key.len(), &tests, &targets);
-        let condition = (!self.yields).then(|| encode_condition(&tests));
+        let condition = (!self.yields).then(|| digest_tests(&tests));
         let candidate = Candidate { keys: keys(&key), value, order: None, shadowed_by_guards: false, condition };
         entries.candidates.push(candidate);
         let pattern = self.matching.path_pattern().filter(|_| key == "/" && !self.yields);
@@ -302,7 +302,7 @@ impl Route {
 
     fn add_host(&self, host: &str, lookup: &Lookup, entries: &mut RouteEntries) {
         let encode_key = |path: &str| encode_key(host, path);
-        entries.check_readings(encode_key(""));
+        entries.guard_all_spellings(encode_key(""));
         for (map, key) in lookup.keys().into_iter().filter(|(map, key)| !self.claimed.contains(&format!("{map}{key}")))
         {
             entries.add(map, encode_key(&key), None);
@@ -325,7 +325,7 @@ impl Route {
 }
 
 /// Returns a short text for a set of encoded tests.
-fn encode_condition(tests: &[String]) -> String {
+fn digest_tests(tests: &[String]) -> String {
     let mut tests = tests.to_vec();
     tests.sort();
     if tests.is_empty() { "-".to_owned() } else { text::digest(&tests.join("&"), 16) }
@@ -354,7 +354,7 @@ impl RouteEntries {
     }
 
     /// Makes HAProxy apply a guard to every spelling of its path.
-    fn check_readings(&mut self, scope: String) {
+    fn guard_all_spellings(&mut self, scope: String) {
         if self.guard {
             self.add("decoded-hosts.map", scope, Some("true".to_owned()));
         }

@@ -30,12 +30,12 @@ use translation::{Finding, Reason, Translation};
 
 pub(crate) use self::table::Table;
 use self::{
-    pending::{Pending, Resolved},
+    pending::{LookupResults, PendingLookups},
     reader::TableReader,
     table::Annotation,
 };
 use crate::{
-    checks::{self, Family},
+    checks::{self, CheckFamily},
     ingress::Spec,
     options::{
         CertificateMode, HttpsRedirect, OptionMap, Options, Role, Satisfy, extend_list, is_on, option_role,
@@ -56,8 +56,8 @@ pub(crate) struct AnnotationInput {
     /// The options of the setting `default_annotations`.
     pub(crate) defaults: Options,
     pub(crate) settings: AnnotationSettings,
-    /// The results of the [`Pending`] lookups, in the second pass.
-    resolved: Resolved,
+    /// The results of the [`PendingLookups`] lookups, in the second pass.
+    resolved: LookupResults,
 }
 
 #[derive(PartialEq)]
@@ -89,15 +89,15 @@ pub(crate) struct AnnotationSettings {
 }
 
 #[derive(Default)]
-pub(crate) struct Reading {
-    pub(crate) summary: Summary,
+pub(crate) struct ParsedAnnotations {
+    pub(crate) summary: OptionSummary,
     /// The keys that are unknown, unsupported or invalid.
     pub(crate) rejected: Vec<String>,
     findings: Vec<Finding>,
 }
 
 #[derive(Default)]
-pub(crate) struct Summary {
+pub(crate) struct OptionSummary {
     /// The options with all defaults. `None` if the library `ingress` reads all the annotations itself.
     pub(crate) options: Option<Options>,
     /// The options without defaults.
@@ -114,33 +114,36 @@ pub(crate) struct Summary {
 
 /// What the tables have found so far.
 #[derive(Default)]
-struct Progress {
-    reading: Reading,
+struct ParseProgress {
+    parsed: ParsedAnnotations,
     accepted: Vec<String>,
     ignored: Vec<String>,
-    pending: Pending,
+    pending: PendingLookups,
     /// Whether a key needs more than the library `ingress`.
     is_extended: bool,
 }
 
 /// Reads the annotations, and reports their findings.
-pub(crate) fn read(translation: &mut Translation, input: &mut AnnotationInput) -> translation::Result<Reading> {
+pub(crate) fn read(
+    translation: &mut Translation,
+    input: &mut AnnotationInput,
+) -> translation::Result<ParsedAnnotations> {
     input.tables.sort_by_key(Table::rank);
-    input.resolved = Resolved::default();
-    let (mut reading, pending) = read_tables(input)?;
-    if pending != Pending::default() {
+    input.resolved = LookupResults::default();
+    let (mut parsed, pending) = read_tables(input)?;
+    if pending != PendingLookups::default() {
         input.resolved = pending.resolve(translation, input)?;
-        reading = read_tables(input)?.0;
+        parsed = read_tables(input)?.0;
     }
-    reading.findings.iter().for_each(|finding| translation.warn(finding));
-    Ok(reading)
+    parsed.findings.iter().for_each(|finding| translation.warn(finding));
+    Ok(parsed)
 }
 
-fn read_tables(input: &AnnotationInput) -> Result<(Reading, Pending), String> {
-    let mut progress = Progress::default();
+fn read_tables(input: &AnnotationInput) -> Result<(ParsedAnnotations, PendingLookups), String> {
+    let mut progress = ParseProgress::default();
     let (annotations, shadowed) = table::candidates(&input.annotations, &input.tables);
     let shadowed: Vec<String> = shadowed.into_keys().collect();
-    progress.reading.summary.handled.clone_from(&shadowed);
+    progress.parsed.summary.handled.clone_from(&shadowed);
     progress.ignored = shadowed;
     let fallback = table::fallback_rank(&annotations, &input.tables);
     let mut controller = input.tables.iter().find(|table| !table.is_native());
@@ -149,25 +152,25 @@ fn read_tables(input: &AnnotationInput) -> Result<(Reading, Pending), String> {
         let own: Vec<&Annotation<'_>> =
             annotations.iter().filter(|annotation| table.reads(annotation.prefix, fallback)).collect();
         if let Some(options) = TableReader::new(input, table, &mut progress).read(&own)? {
-            progress.reading.combine(options, table, &input.origin);
+            progress.parsed.combine(options, table, &input.origin);
             controller = if table.is_native() { controller } else { Some(table) };
         }
     }
-    let Progress { mut reading, accepted, mut ignored, pending, is_extended } = progress;
-    reading.check_completeness(input);
+    let ParseProgress { mut parsed, accepted, mut ignored, pending, is_extended } = progress;
+    parsed.check_completeness(input);
     ignored.sort_by_key(|key| key.to_ascii_lowercase());
     for keys in ignored.chunks(12).filter(|_| input.origin == Origin::Ingress) {
         let message = format!("annotations without effect: {}", keys.join(", "));
         let hint = "remove them; `haptic docs reference/annotations` gives the reasons";
-        reading.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, hint));
+        parsed.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, hint));
     }
     if matches!(input.origin, Origin::Defaults | Origin::Policy) {
-        reading.rejected = input.annotations.keys().filter(|key| !accepted.contains(key)).cloned().collect();
+        parsed.rejected = input.annotations.keys().filter(|key| !accepted.contains(key)).cloned().collect();
     } else if controller.is_some() || !input.defaults.is_empty() || is_extended {
-        reading.summary.apply_defaults(input, controller, &mut reading.findings)?;
-        reading.check_cors(input);
+        parsed.summary.apply_defaults(input, controller, &mut parsed.findings)?;
+        parsed.check_cors(input);
     }
-    Ok((reading, pending))
+    Ok((parsed, pending))
 }
 
 // === impl AnnotationInput ===
@@ -193,9 +196,9 @@ impl AnnotationInput {
     }
 }
 
-// === impl Reading ===
+// === impl ParsedAnnotations ===
 
-impl Reading {
+impl ParsedAnnotations {
     /// Closes the routes if an option of a check lacks another. An invalid option has its own finding.
     fn check_completeness(&mut self, input: &AnnotationInput) {
         let label = |option: &str| match input.origin {
@@ -235,9 +238,9 @@ impl Reading {
     }
 }
 
-// === impl Summary ===
+// === impl OptionSummary ===
 
-impl Summary {
+impl OptionSummary {
     /// Lays over each other the controller's defaults, the operator's settings and annotations, and the own options.
     fn apply_defaults(
         &mut self,
@@ -257,8 +260,8 @@ impl Summary {
         if self.own.auth_url.is_some() || self.own.default_auth == Some(false) {
             defaults.retain(|name| !OptionGroup::ExternalAuth.contains(name));
         }
-        if !Family::from_options(&defaults).is_empty() {
-            defaults.retain(|name| Family::for_option(name).is_none());
+        if !CheckFamily::from_options(&defaults).is_empty() {
+            defaults.retain(|name| CheckFamily::for_option(name).is_none());
             defaults.default_checks = Some(true);
         }
         // The default authentication still sets its headers, so a client's own must still be removed.

@@ -13,7 +13,7 @@ use translation::{Finding, Reason, Result, Stop, Translation, parse, to_text};
 
 use self::{
     endpoints::{NearbyCopy, Server, Slice},
-    rules::{Rules, Version},
+    rules::{BackendRules, HaproxyVersion},
 };
 use crate::{
     annotations::basic::DEFAULT_BALANCE,
@@ -47,7 +47,7 @@ pub(crate) struct Backend {
     /// The keywords of each server.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) keywords: OptionMap,
-    /// The options that become [`Rules`].
+    /// The options that become [`BackendRules`].
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) rules: Option<Box<Options>>,
     #[serde(skip_serializing_if = "is_default")]
@@ -100,7 +100,7 @@ pub(crate) struct BackendInput {
     slices: Vec<Slice>,
     /// The operator's further rules.
     own_rules: String,
-    haproxy: Version,
+    haproxy: HaproxyVersion,
     use_app_protocol: bool,
 }
 
@@ -134,7 +134,7 @@ pub(crate) struct ResolvedBackend {
     /// Whether it gets the snippet `ingress-retries`.
     has_default_retries: bool,
     #[serde(skip_serializing_if = "is_default")]
-    rules: Rules,
+    rules: BackendRules,
     #[serde(skip_serializing_if = "Option::is_none")]
     external: Option<ExternalName>,
     keywords: OptionMap,
@@ -171,7 +171,7 @@ pub(crate) fn resolve(translation: &mut Translation, mut input: BackendInput) ->
     let is_ipv6_first = input.service.as_ref().is_some_and(|service| service.ip_families[0] == "IPv6");
     endpoints::sort(&mut input.slices, if is_ipv6_first { "IPv6" } else { "IPv4" });
     let backend = &input.backend;
-    let rules = Rules::for_backend(backend, input.haproxy);
+    let rules = BackendRules::for_backend(backend, input.haproxy);
     rules.report(translation, input.haproxy);
     let has_default_retries =
         !matches!(backend.kind, BackendKind::Tcp | BackendKind::Misdirected) && !rules.has_retries();

@@ -28,7 +28,7 @@ const DEFAULTS: &str = "_default-checks";
 
 /// The options that one policy of an object sets as a whole.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Family {
+pub(crate) enum CheckFamily {
     Limit,
     Login,
     Plugins,
@@ -37,7 +37,7 @@ pub(crate) enum Family {
 
 /// The order of the checks of one object.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Stage {
+pub(crate) enum CheckStage {
     LimitByAddress,
     Login,
     LimitByKey,
@@ -47,9 +47,9 @@ pub(crate) enum Stage {
 
 /// A check, and what its routes need to know of its settings.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Declared {
+pub(crate) struct DeclaredCheck {
     pub(crate) check: Check,
-    pub(crate) stage: Stage,
+    pub(crate) stage: CheckStage,
     pub(crate) limit: Option<LimitFacts>,
     /// The path to which the identity provider redirects.
     pub(crate) callback: Option<String>,
@@ -67,7 +67,7 @@ pub(crate) struct LimitFacts {
 
 /// The object whose options select the checks.
 #[derive(Clone, Copy)]
-pub(crate) enum Owner<'a> {
+pub(crate) enum CheckOwner<'a> {
     /// A namespace, a kind and a name.
     Object(&'a str, &'a str, &'a str),
     /// The setting `default_annotations` of the installation in this namespace. It may use any Secret.
@@ -83,40 +83,41 @@ pub(crate) struct DefaultsInput {
 /// Declares the checks of some options in their order. Returns `None` after a finding if one cannot be enforced.
 pub(crate) fn declare(
     translation: &mut Translation,
-    owner: Owner<'_>,
+    owner: CheckOwner<'_>,
     options: &Options,
-) -> Result<Option<Vec<Declared>>> {
+) -> Result<Option<Vec<DeclaredCheck>>> {
     let (tenant, name) = match owner {
-        Owner::Object(namespace, kind, name) => (namespace, format!("{kind}/{name}")),
-        Owner::Defaults(namespace) => (namespace, "Setting/default_annotations".to_owned()),
+        CheckOwner::Object(namespace, kind, name) => (namespace, format!("{kind}/{name}")),
+        CheckOwner::Defaults(namespace) => (namespace, "Setting/default_annotations".to_owned()),
     };
     let mut results = Vec::new();
-    for mut wanted in settings::list(options) {
+    for mut pending in settings::list(options) {
         let mut is_permitted = true;
-        for Secret { option, name, .. } in &mut wanted.secrets {
+        for Secret { option, name, .. } in &mut pending.secrets {
             let references = References { namespace: tenant };
-            is_permitted &= matches!(owner, Owner::Defaults(_)) || references.may_read(translation, option, name)?;
+            is_permitted &=
+                matches!(owner, CheckOwner::Defaults(_)) || references.may_read(translation, option, name)?;
             *name = name.strip_prefix(&format!("{tenant}/")).unwrap_or(name).to_owned();
         }
         if !is_permitted {
             results.push(None);
             continue;
         }
-        let mut check = wanted.definition;
+        let mut check = pending.definition;
         check["tenant"] = json!(tenant);
         check["owner"] = json!(name);
-        if let [first, others @ ..] = wanted.secrets.as_slice() {
+        if let [first, others @ ..] = pending.secrets.as_slice() {
             check["secret"] = json!(first);
             check["other_secrets"] = json!(others);
         }
         let result: Option<std::result::Result<Check, String>> = translation.get(Query::check(&check))?;
         let result = result.unwrap_or(Err("an override of the snippet _lookups does not support it".to_owned()));
         if let Err(problem) = &result {
-            let message = format!("{} cannot be enforced: {problem}", wanted.label);
+            let message = format!("{} cannot be enforced: {problem}", pending.label);
             translation.warn(&Finding::warning(Reason::UnresolvedReference, message, ""));
         }
-        let settings::Wanted { stage, limit, callback, cookie_domain, .. } = wanted;
-        results.push(result.ok().map(|check| Declared { check, stage, limit, callback, cookie_domain }));
+        let settings::PendingCheck { stage, limit, callback, cookie_domain, .. } = pending;
+        results.push(result.ok().map(|check| DeclaredCheck { check, stage, limit, callback, cookie_domain }));
     }
     if let Some(application) = &options.firewall {
         results.push(firewall::resolve(translation, application)?);
@@ -129,28 +130,28 @@ pub(crate) fn declare_defaults(translation: &mut Translation, input: DefaultsInp
     let DefaultsInput { namespace } = input;
     let options: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
     alternatives::report(translation, &options, Notation::Annotations);
-    if let Some(checks) = declare(translation, Owner::Defaults(&namespace), &options)? {
+    if let Some(checks) = declare(translation, CheckOwner::Defaults(&namespace), &options)? {
         translation.emit(DEFAULTS, json!([]), json!(checks));
     }
     Ok(())
 }
 
 /// Returns the checks of the setting `default_annotations`, or why they close the routes.
-pub(crate) fn declare_default_checks(
+pub(crate) fn read_default_checks(
     translation: &mut Translation,
-) -> Result<std::result::Result<Vec<Declared>, String>> {
-    let found: Option<Vec<Declared>> = translation.get(Query::first(DEFAULTS, json!([])))?;
+) -> Result<std::result::Result<Vec<DeclaredCheck>, String>> {
+    let found: Option<Vec<DeclaredCheck>> = translation.get(Query::first(DEFAULTS, json!([])))?;
     let problem = "a check of the setting default_annotations cannot be enforced; see the configuration's findings";
     Ok(found.ok_or(problem.to_owned()))
 }
 
-pub(crate) fn without_details(checks: &[Declared]) -> Vec<Check> {
+pub(crate) fn to_model_checks(checks: &[DeclaredCheck]) -> Vec<Check> {
     checks.iter().map(|declared| declared.check.clone()).collect()
 }
 
-// === impl Family ===
+// === impl CheckFamily ===
 
-impl Family {
+impl CheckFamily {
     /// Returns the family of an option, or of its native annotation.
     pub(crate) fn for_option(option: &str) -> Option<Self> {
         match option.strip_prefix("haptic.rs/").unwrap_or(option) {
@@ -174,15 +175,15 @@ impl Family {
     }
 }
 
-// === impl Stage ===
+// === impl CheckStage ===
 
-impl Stage {
-    pub(crate) fn family(self) -> Family {
+impl CheckStage {
+    pub(crate) fn family(self) -> CheckFamily {
         match self {
-            Self::LimitByAddress | Self::LimitByKey => Family::Limit,
-            Self::Login => Family::Login,
-            Self::Plugin => Family::Plugins,
-            Self::Firewall => Family::Firewall,
+            Self::LimitByAddress | Self::LimitByKey => CheckFamily::Limit,
+            Self::Login => CheckFamily::Login,
+            Self::Plugin => CheckFamily::Plugins,
+            Self::Firewall => CheckFamily::Firewall,
         }
     }
 }

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json, value::RawValue};
 use translation::{Finding, Query, Reason, Stop, Translation, decode};
 
-pub(crate) use self::groups::Group;
+pub(crate) use self::groups::EntryGroup;
 
 pub(crate) const FIX_ROUTE: &str = "fix or shorten the settings of the route";
 
@@ -42,7 +42,7 @@ pub(crate) enum Support {
 }
 
 /// Returns the map entries of a route, or those that close it.
-pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> translation::Result<Vec<Group>> {
+pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> translation::Result<Vec<EntryGroup>> {
     let encoder = input.encoder;
     let route = input.route.get();
     let mut parsed = parse(route);
@@ -92,12 +92,12 @@ impl Encoder {
         self,
         translation: &mut Translation,
         route: &str,
-    ) -> translation::Result<Vec<Group>> {
+    ) -> translation::Result<Vec<EntryGroup>> {
         let groups = parse(route).and_then(|parsed| self.groups(translation, parsed));
         groups.or_else(|problem| self.close(translation, route, &problem))
     }
 
-    pub(crate) fn groups(self, translation: &mut Translation, mut route: Route) -> Result<Vec<Group>, String> {
+    pub(crate) fn groups(self, translation: &mut Translation, mut route: Route) -> Result<Vec<EntryGroup>, String> {
         let entries = self.entries(&mut route)?;
         if let Some(listener) = route.listener.filter(|_| route.hosts.iter().any(|host| host.starts_with("*."))) {
             translation.emit("routing-wildcards", json!(["routes.map", listener]), true.into());
@@ -105,7 +105,7 @@ impl Encoder {
         Ok(groups::group_entries(entries, route.yields))
     }
 
-    fn close(self, translation: &mut Translation, route: &str, problem: &str) -> translation::Result<Vec<Group>> {
+    fn close(self, translation: &mut Translation, route: &str, problem: &str) -> translation::Result<Vec<EntryGroup>> {
         let groups = closed(route).and_then(|closed| self.groups(translation, closed));
         let groups = groups.map_err(|_| Stop::invalid(problem.to_owned(), FIX_ROUTE))?;
         let hint = "fix the object or the template; `haptic docs reference/routes` lists the fields";

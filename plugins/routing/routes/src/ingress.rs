@@ -124,8 +124,8 @@ impl Spec {
 
     /// Returns each entry of `tls` with its hosts, which are those of the rules unless it lists any.
     fn certificates(&self) -> impl Iterator<Item = (&Tls, Vec<&str>)> {
-        let of_rules = || self.hosts().filter(|host| !host.is_empty()).collect();
-        self.tls.iter().flatten().map(move |tls| (tls, non_empty(tls.hosts().collect()).unwrap_or_else(of_rules)))
+        let rule_hosts = || self.hosts().filter(|host| !host.is_empty()).collect();
+        self.tls.iter().flatten().map(move |tls| (tls, non_empty(tls.hosts().collect()).unwrap_or_else(rule_hosts)))
     }
 }
 

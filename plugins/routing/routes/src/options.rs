@@ -14,7 +14,7 @@ pub(crate) use self::{
     choices::{BackendProtocol, CertificateMode, IgnoreCase, ProxyProtocol, Satisfy, UserFormat},
     fields::{Field, Fields, fields},
 };
-use crate::checks::{Family, PluginUse};
+use crate::checks::{CheckFamily, PluginUse};
 
 /// Values by name, as annotations, tables and templates have them.
 pub(crate) type OptionMap = Map<String, Value>;
@@ -81,7 +81,7 @@ pub(crate) fn option_role(option: &str) -> Option<Role> {
         return declared.access().role();
     }
     let is_snippet = option.starts_with("nginx-") && option.ends_with("-snippet");
-    (is_snippet || Family::for_option(option).is_some()).then_some(Role::Restriction)
+    (is_snippet || CheckFamily::for_option(option).is_some()).then_some(Role::Restriction)
 }
 
 /// Returns whether an option can deny a client merely by being set.
@@ -101,7 +101,7 @@ pub(crate) fn restricts(option: &str, value: &Value) -> bool {
 /// Returns the options that can deny a client, apart from those of the checks.
 pub(crate) fn restricting_options() -> impl Iterator<Item = String> {
     let is_check =
-        |option: OptionName| option == OptionName::DefaultChecks || Family::for_option(option.as_str()).is_some();
+        |option: OptionName| option == OptionName::DefaultChecks || CheckFamily::for_option(option.as_str()).is_some();
     // The native table adds the snippets where they have an effect.
     let is_snippet = |option: OptionName| option.as_str().ends_with("-snippet");
     let restricts = |option: OptionName| matches!(option.access().role(), Some(Role::Restriction | Role::Switch));

@@ -29,8 +29,8 @@ use crate::{
     address_lists::config_maps::{self, Loader},
     alternatives::{self, Notation},
     annotations::{self, AnnotationSettings, Origin, fields},
-    checks::{self, Family, Owner},
-    ingress::references::{References, Resolved},
+    checks::{self, CheckFamily, CheckOwner},
+    ingress::references::{References, ResolvedReferences},
     options::{OptionMap, Options},
 };
 
@@ -61,11 +61,11 @@ pub(crate) struct PolicyInput {
 /// A value of the collection `_route-policies`.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Reading {
+struct ParsedPolicy {
     /// The valid fields, as annotations and as options.
     annotations: OptionMap,
     options: Options,
-    resolved: Resolved,
+    resolved: ResolvedReferences,
     /// Why fields are skipped.
     invalid: Vec<String>,
     /// Why references have no result.
@@ -88,26 +88,26 @@ struct TargetRef {
 /// Emits what a policy sets.
 pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
-    let (reading, findings) =
-        translation.with_findings(|translation| Reading::parse(translation, namespace, &input.spec, input.settings));
+    let (parsed, findings) = translation
+        .with_findings(|translation| ParsedPolicy::parse(translation, namespace, &input.spec, input.settings));
     // A field still applies if a part of it has no effect.
     let invalid = findings.iter().filter(|finding| finding.reason != Reason::IgnoredAnnotation);
-    let mut reading = Reading { invalid: invalid.map(Finding::message_with_hint).collect(), ..reading? };
-    let (resolved, unresolved) = translation.with_findings(|translation| reading.resolve(translation, namespace, name));
-    reading.resolved = resolved?;
-    reading.unresolved = unresolved.iter().map(Finding::message_with_hint).collect();
-    if !reading.is_closed {
-        alternatives::report(translation, &reading.options, Notation::Policy);
+    let mut parsed = ParsedPolicy { invalid: invalid.map(Finding::message_with_hint).collect(), ..parsed? };
+    let (resolved, unresolved) = translation.with_findings(|translation| parsed.resolve(translation, namespace, name));
+    parsed.resolved = resolved?;
+    parsed.unresolved = unresolved.iter().map(Finding::message_with_hint).collect();
+    if !parsed.is_closed {
+        alternatives::report(translation, &parsed.options, Notation::Policy);
     }
-    let restricts = reading.is_closed || reading.restricts();
+    let restricts = parsed.is_closed || parsed.restricts();
     translation.emit("_route-policy-restricts", json!([namespace, name]), restricts.into());
-    translation.emit("_route-policies", json!([namespace, name]), json!(reading));
+    translation.emit("_route-policies", json!([namespace, name]), json!(parsed));
     Ok(())
 }
 
-// === impl Reading ===
+// === impl ParsedPolicy ===
 
-impl Reading {
+impl ParsedPolicy {
     /// Returns the emitted value. A policy whose unit has failed closes its routes.
     fn find(translation: &mut Translation, namespace: &str, name: &str) -> Result<Self> {
         let found: Option<Self> = translation.get(Query::first("_route-policies", json!([namespace, name])))?;
@@ -130,28 +130,28 @@ impl Reading {
         if let Err(problem) = &targets {
             translation.warn(&Finding::invalid(format!("spec.targetRefs: {problem}"), "fix the reference"));
         }
-        let fields::Converted { annotations, tables, is_closed } = fields::convert(translation, &given)?;
+        let fields::ConvertedFields { annotations, tables, is_closed } = fields::convert(translation, &given)?;
         let mut input = annotations::AnnotationInput::new(annotations, tables, namespace, settings);
         input.origin = Origin::Policy;
         let read = annotations::read(translation, &mut input)?;
         input.annotations.retain(|key, _| !read.rejected.contains(key));
-        let mut reading = Self { annotations: input.annotations, options: read.summary.own, ..Self::default() };
-        reading.is_closed = is_closed || read.summary.closed || (targets.is_err() && reading.restricts());
-        if reading.is_closed {
+        let mut parsed = Self { annotations: input.annotations, options: read.summary.own, ..Self::default() };
+        parsed.is_closed = is_closed || read.summary.closed || (targets.is_err() && parsed.restricts());
+        if parsed.is_closed {
             // An Ingress would report incomplete options as its own error.
-            reading.annotations.retain(|key, _| Family::for_option(key).is_none() && !key.contains("/api-key-"));
+            parsed.annotations.retain(|key, _| CheckFamily::for_option(key).is_none() && !key.contains("/api-key-"));
         }
-        lists::store(translation, namespace, &mut reading)?;
-        if json!(reading.options).to_string().len() > MAX_BYTES {
+        lists::store(translation, namespace, &mut parsed)?;
+        if json!(parsed.options).to_string().len() > MAX_BYTES {
             let message = format!("the fields need more than {MAX_BYTES} bytes");
             translation.warn(&Finding::invalid(message, "shorten the lists, for example by merging networks"));
-            return Ok(Self { is_closed: reading.is_closed || reading.restricts(), ..Self::default() });
+            return Ok(Self { is_closed: parsed.is_closed || parsed.restricts(), ..Self::default() });
         }
-        Ok(reading)
+        Ok(parsed)
     }
 
     /// Resolves the references that do not depend on a route.
-    fn resolve(&mut self, translation: &mut Translation, namespace: &str, policy: &str) -> Result<Resolved> {
+    fn resolve(&mut self, translation: &mut Translation, namespace: &str, policy: &str) -> Result<ResolvedReferences> {
         for name in [&mut self.options.backend_ca_secret, &mut self.options.backend_client_secret].into_iter().flatten()
         {
             let found = translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]));
@@ -174,7 +174,7 @@ impl Reading {
         }
         if !self.is_closed {
             let declared =
-                checks::declare(translation, Owner::Object(namespace, "RoutePolicy", policy), &self.options)?;
+                checks::declare(translation, CheckOwner::Object(namespace, "RoutePolicy", policy), &self.options)?;
             resolved.is_closed |= declared.is_none();
             resolved.checks = declared.unwrap_or_default();
         }

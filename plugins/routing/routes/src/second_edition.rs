@@ -11,12 +11,12 @@ pub(crate) use crate::ingress::backend::{
     nearby::groups as nearby_endpoints, protocol as backend_protocol, resilience::check as backend_resilience,
 };
 use crate::{
-    annotations::basic::{self, Basic},
+    annotations::basic::{self, BasicSettings},
     entries::{Encoder, Support, closed, parse},
     ingress::{
         Spec,
-        facts::{HostFacts, Hosts},
-        plan::{Context, Plan, build},
+        facts::{HostFacts, NamespaceHosts},
+        plan::{Plan, PlanContext, build},
         sharing,
     },
     options::OptionMap,
@@ -27,7 +27,7 @@ use crate::{
 struct Declaration(Box<RawValue>, bool, Support, #[serde(default)] TableFormat);
 
 #[derive(Serialize)]
-pub(crate) struct Declared {
+pub(crate) struct DeclaredEntries {
     /// The entries of the route, or after a problem those that close it. `None` if its requests are unknown.
     route: Option<RouteEntries>,
     problem: Option<String>,
@@ -43,23 +43,23 @@ pub(crate) struct PlanInput {
     /// Whether other namespaces may have the same hosts.
     shares_hosts: bool,
     /// What only an Ingress with options needs.
-    context: Option<Context>,
+    context: Option<PlanContext>,
 }
 
 #[derive(Serialize)]
 pub(crate) struct BasicAnnotations {
     #[serde(flatten)]
-    basic: Basic,
+    basic: BasicSettings,
     /// Always null, but the templates read it.
     error: (),
 }
 
-pub(crate) fn route_entries(declaration: &str) -> Result<Declared, FilterError> {
+pub(crate) fn route_entries(declaration: &str) -> Result<DeclaredEntries, FilterError> {
     let Declaration(route, normalize_paths, support, format) = decode(declaration)?;
     let encode = |mut route| Encoder { normalize_paths, support, format }.entries(&mut route);
     Ok(match parse(route.get()).and_then(encode) {
-        Ok(entries) => Declared { route: Some(entries), problem: None },
-        Err(problem) => Declared { route: closed(route.get()).and_then(encode).ok(), problem: Some(problem) },
+        Ok(entries) => DeclaredEntries { route: Some(entries), problem: None },
+        Err(problem) => DeclaredEntries { route: closed(route.get()).and_then(encode).ok(), problem: Some(problem) },
     })
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn basic_annotations(annotations: OptionMap) -> BasicAnnotations {
 pub(crate) fn ingress_routes(translation: &mut Translation, input: PlanInput) -> translation::Result<Plan> {
     let PlanInput { metadata, spec, facts, shares_hosts, context } = input;
     let spec = spec.unwrap_or_default();
-    let hosts = Hosts::new(&metadata.namespace, &spec, facts.unwrap_or_default());
+    let hosts = NamespaceHosts::new(&metadata.namespace, &spec, facts.unwrap_or_default());
     let is_canary = context.as_ref().is_some_and(|context| context.is_canary(&hosts));
     let plan = build(translation, &metadata, &spec, &hosts, context, shares_hosts)?;
     if shares_hosts && !is_canary {

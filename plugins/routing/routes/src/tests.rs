@@ -5,7 +5,7 @@ use route_options::{Access, OptionName};
 use serde_json::{Value, json};
 use translation::testing::{Translated, translate};
 
-use crate::{Routes, checks::Family};
+use crate::{Routes, checks::CheckFamily};
 
 fn merged(mut input: Value, fields: Value) -> Value {
     input.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
@@ -188,7 +188,7 @@ fn a_missing_secret_closes_the_path() {
 
 #[test]
 fn every_option_of_a_check_is_a_restriction() {
-    for option in OptionName::ALL.iter().filter(|option| Family::for_option(option.as_str()).is_some()) {
+    for option in OptionName::ALL.iter().filter(|option| CheckFamily::for_option(option.as_str()).is_some()) {
         assert_eq!(option.access(), Access::Restriction, "{option:?}");
     }
 }

@@ -27,7 +27,7 @@ use serde_json::Value;
 #[derive(Default)]
 pub struct Translation {
     /// The results of earlier lookups, by the JSON of their query.
-    found: BTreeMap<String, Value>,
+    results: BTreeMap<String, Value>,
     missing: BTreeMap<String, Query>,
     calls: Vec<calls::Call>,
     /// The findings so far.
@@ -125,11 +125,11 @@ pub fn pair(first: &str, second: &str) -> [String; 2] {
 }
 
 pub fn decode<T: DeserializeOwned>(text: &str) -> std::result::Result<T, FilterError> {
-    serde_json::from_str(text).map_err(|error| refusal(&error))
+    serde_json::from_str(text).map_err(|error| to_filter_error(&error))
 }
 
 /// Drops the position, because it refers to JSON that no user has written.
-fn refusal(error: &serde_json::Error) -> FilterError {
+fn to_filter_error(error: &serde_json::Error) -> FilterError {
     let message = error.to_string();
     FilterError::refused(message.rsplit_once(" at line ").map_or(&*message, |(start, _)| start))
 }
@@ -141,7 +141,7 @@ fn encode<T: Serialize>(value: &T) -> std::result::Result<String, FilterError> {
 impl Translation {
     fn with_results(found: Vec<(Value, Value)>) -> Self {
         Self {
-            found: found.into_iter().map(|(query, result)| (query.to_string(), result)).collect(),
+            results: found.into_iter().map(|(query, result)| (query.to_string(), result)).collect(),
             ..Self::default()
         }
     }

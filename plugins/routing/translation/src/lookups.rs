@@ -150,7 +150,7 @@ impl Translation {
     /// Returns the result of a lookup, or null while it is missing.
     pub fn value(&mut self, query: Query) -> Value {
         let text = json!(query).to_string();
-        if let Some(found) = self.found.get(&text) {
+        if let Some(found) = self.results.get(&text) {
             return found.clone();
         }
         self.missing.insert(text, query);

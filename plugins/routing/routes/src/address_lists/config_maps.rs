@@ -9,7 +9,7 @@ use crate::{ingress::references::References, options::Options};
 
 const DEFAULT_KEY: &str = "networks";
 /// The collection of the lists that Ingresses use, and that of their results.
-const WANTED: &str = "_address-list-sources";
+const REQUESTED: &str = "_address-list-sources";
 const LOADED: &str = "_address-lists";
 
 /// The unit that reads a ConfigMap and declares its pages.
@@ -22,11 +22,11 @@ pub(crate) enum Loader {
 }
 
 /// The reference to a list, or why there is none.
-type Loaded = std::result::Result<String, Problem>;
+type LoadedList = std::result::Result<String, ListProblem>;
 
 /// A finding that each user of a list reports.
 #[derive(Serialize, Deserialize)]
-struct Problem {
+struct ListProblem {
     reason: Reason,
     message: String,
     hint: String,
@@ -35,7 +35,7 @@ struct Problem {
 /// Makes a later unit load the lists that the options name.
 pub(crate) fn request(translation: &mut Translation, options: &Options) {
     for source in options.allow_list_config_map.iter().chain(&options.deny_list_config_map) {
-        translation.emit(WANTED, json!([source]), true.into());
+        translation.emit(REQUESTED, json!([source]), true.into());
     }
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn resolve(
         };
         match result {
             Ok(reference) => *source = reference,
-            Err(Problem { reason, message, hint }) => {
+            Err(ListProblem { reason, message, hint }) => {
                 // An error would make the webhook deny an object for the state of another one.
                 translation.warn(&Finding::warning(reason, format!("{option}: {message}"), &hint));
                 is_resolved = false;
@@ -85,21 +85,22 @@ fn split(source: &str) -> (&str, &str) {
     source.split_once(':').unwrap_or((source, DEFAULT_KEY))
 }
 
-fn find_shared(translation: &mut Translation, source: &str) -> Result<Loaded> {
-    let loaded: Option<Loaded> = translation.get(Query::first(LOADED, json!([source])))?;
+fn find_shared(translation: &mut Translation, source: &str) -> Result<LoadedList> {
+    let loaded: Option<LoadedList> = translation.get(Query::first(LOADED, json!([source])))?;
     Ok(loaded.unwrap_or_else(|| {
         let message = format!("ConfigMap {} cannot be read", split(source).0);
-        Err(Problem::new(Reason::UnresolvedReference, message, "see the findings of the configuration"))
+        Err(ListProblem::new(Reason::UnresolvedReference, message, "see the findings of the configuration"))
     }))
 }
 
-fn load(translation: &mut Translation, source: &str) -> Result<Loaded> {
+fn load(translation: &mut Translation, source: &str) -> Result<LoadedList> {
     let (config_map, key) = split(source);
     let object = Query::object("configmaps", &config_map.splitn(2, '/').collect::<Vec<_>>());
     let exists = !translation.value(object.clone().field(&["metadata", "name"])).is_null();
     let content = translation.value(object.field(&["data", key]));
-    let unresolved =
-        |message: String, hint: &str| -> Loaded { Err(Problem::new(Reason::UnresolvedReference, message, hint)) };
+    let unresolved = |message: String, hint: &str| -> LoadedList {
+        Err(ListProblem::new(Reason::UnresolvedReference, message, hint))
+    };
     if !super::can_be_stored(translation)? {
         let message = format!("the loaded libraries cannot enforce the list in ConfigMap {config_map}");
         return Ok(unresolved(message, "use the bundled library routing, and upgrade all HAProxy pods"));
@@ -117,18 +118,18 @@ fn load(translation: &mut Translation, source: &str) -> Result<Loaded> {
     Ok(match parse(content) {
         Ok(networks) => Ok(super::store(translation, networks)?),
         Err(problem) => {
-            Err(Problem { message: format!("ConfigMap {config_map}, key {key}: {}", problem.message), ..problem })
+            Err(ListProblem { message: format!("ConfigMap {config_map}, key {key}: {}", problem.message), ..problem })
         }
     })
 }
 
 /// Returns the networks of a text. Commas and white space separate them, and `#` starts a comment.
-fn parse(content: &str) -> std::result::Result<Vec<&str>, Problem> {
+fn parse(content: &str) -> std::result::Result<Vec<&str>, ListProblem> {
     let content = content.trim_start_matches('\u{feff}');
     // An empty text is more likely a failed download than a wish for an empty list.
     if content.trim().is_empty() {
         let hint = "add networks, or a line that starts with # for an empty list";
-        return Err(Problem::new(Reason::InvalidValue, "the text is empty".to_owned(), hint));
+        return Err(ListProblem::new(Reason::InvalidValue, "the text is empty".to_owned(), hint));
     }
     let mut networks = Vec::new();
     let lines = content.lines().flat_map(|line| line.split('\r'));
@@ -139,11 +140,11 @@ fn parse(content: &str) -> std::result::Result<Vec<&str>, Problem> {
             if !text::is_network(item) {
                 let start: String = item.chars().take(64).collect();
                 let message = format!("line {number} has `{start}`, which is not an IP address or network");
-                return Err(Problem::new(Reason::InvalidValue, message, "fix the ConfigMap"));
+                return Err(ListProblem::new(Reason::InvalidValue, message, "fix the ConfigMap"));
             }
             if networks.len() == MAX_NETWORKS {
                 let message = format!("line {number} exceeds the limit of {MAX_NETWORKS} networks");
-                return Err(Problem::new(Reason::LimitExceeded, message, "merge or remove some networks"));
+                return Err(ListProblem::new(Reason::LimitExceeded, message, "merge or remove some networks"));
             }
             networks.push(item);
         }
@@ -151,7 +152,7 @@ fn parse(content: &str) -> std::result::Result<Vec<&str>, Problem> {
     Ok(networks)
 }
 
-impl Problem {
+impl ListProblem {
     fn new(reason: Reason, message: String, hint: &str) -> Self {
         Self { reason, message, hint: hint.to_owned() }
     }

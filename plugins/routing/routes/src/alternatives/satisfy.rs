@@ -7,15 +7,15 @@ use super::{Notation, warn};
 use crate::options::{OptionMap, Options, Satisfy};
 
 /// The access control of one of several sources that are merged for an object.
-pub(crate) struct Contribution {
+pub(crate) struct AccessContribution {
     /// Its name in findings.
     source: String,
     satisfy: Option<Satisfy>,
-    ways: Vec<Way>,
+    methods: Vec<AccessMethod>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Way {
+enum AccessMethod {
     Address,
     Password,
     ApiKey,
@@ -27,11 +27,14 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
     if options.satisfy != Some(Satisfy::Any) {
         return;
     }
-    let ways = Way::from_options(options);
-    let Some(credential) = ways.iter().find(|way| **way != Way::Address).map(|way| way.name()) else { return };
+    let methods = AccessMethod::from_options(options);
+    let Some(credential) = methods.iter().find(|method| **method != AccessMethod::Address).map(|method| method.name())
+    else {
+        return;
+    };
     let has_deny_list = options.deny_list.is_some() || options.deny_list_config_map.is_some();
     let everyone = options.allow_list.iter().flatten().find(|network| network.ends_with("/0"));
-    if !ways.contains(&Way::Address) {
+    if !methods.contains(&AccessMethod::Address) {
         if has_deny_list {
             let message = format!("with `satisfy: any`, the deny list has no effect, because {credential} is enough");
             warn(translation, message, "set `satisfy` to `all`, or remove the deny list");
@@ -57,24 +60,26 @@ pub(crate) fn report_ingress(translation: &mut Translation, own: &Options, merge
     if own.satisfy.is_some()
         || own.client_address_header.is_some()
         || has_deny_list
-        || !Way::from_options(own).is_empty()
+        || !AccessMethod::from_options(own).is_empty()
     {
         report(translation, merged, Notation::Annotations);
     }
     if own.satisfy.is_none() {
-        let defaults = Contribution::new("the setting default_annotations".to_owned(), merged);
-        report_merge(translation, &[defaults, Contribution::new("the Ingress".to_owned(), own)]);
+        let defaults = AccessContribution::new("the setting default_annotations".to_owned(), merged);
+        report_merge(translation, &[defaults, AccessContribution::new("the Ingress".to_owned(), own)]);
     }
 }
 
 /// Reports each source whose restriction becomes optional by the `satisfy: any` of another. Later sources win.
-pub(crate) fn report_merge(translation: &mut Translation, sources: &[Contribution]) {
+pub(crate) fn report_merge(translation: &mut Translation, sources: &[AccessContribution]) {
     let winner = sources.iter().rfind(|source| source.satisfy.is_some());
     let Some(winner) = winner.filter(|source| source.satisfy == Some(Satisfy::Any)) else { return };
-    let ways = || sources.iter().flat_map(|source| &source.ways);
-    for Contribution { source, ways: own, .. } in sources.iter().filter(|source| source.satisfy != Some(Satisfy::Any)) {
+    let methods = || sources.iter().flat_map(|source| &source.methods);
+    for AccessContribution { source, methods: own, .. } in
+        sources.iter().filter(|source| source.satisfy != Some(Satisfy::Any))
+    {
         let Some(required) = own.last() else { continue };
-        let Some(other) = ways().find(|way| *way != required) else { continue };
+        let Some(other) = methods().find(|method| *method != required) else { continue };
         let required = required.name();
         let other = other.name();
         let message = format!(
@@ -85,24 +90,24 @@ pub(crate) fn report_merge(translation: &mut Translation, sources: &[Contributio
     }
 }
 
-// === impl Contribution ===
+// === impl AccessContribution ===
 
-impl Contribution {
+impl AccessContribution {
     pub(crate) fn new(source: String, options: &Options) -> Self {
-        Self { source, satisfy: options.satisfy, ways: Way::from_options(options) }
+        Self { source, satisfy: options.satisfy, methods: AccessMethod::from_options(options) }
     }
 
     /// Estimates the annotations of an Ingress by their names, because policies are merged into them before they are read.
     pub(crate) fn from_annotations(annotations: &OptionMap) -> Self {
-        let mut found = Self { source: "the Ingress".to_owned(), satisfy: None, ways: Vec::new() };
+        let mut found = Self { source: "the Ingress".to_owned(), satisfy: None, methods: Vec::new() };
         for (key, value) in annotations {
             match key.rsplit('/').next().unwrap_or_default() {
                 "satisfy" if to_text(value).trim().eq_ignore_ascii_case("any") => found.satisfy = Some(Satisfy::Any),
-                "basic-auth-secret" | "auth-secret" => found.ways.push(Way::Password),
-                "api-key-secret" => found.ways.push(Way::ApiKey),
-                "auth-url" | "oauth" => found.ways.push(Way::Service),
+                "basic-auth-secret" | "auth-secret" => found.methods.push(AccessMethod::Password),
+                "api-key-secret" => found.methods.push(AccessMethod::ApiKey),
+                "auth-url" | "oauth" => found.methods.push(AccessMethod::Service),
                 name if regex!("^(?:allow|white)-?list(?:-source-range|-config-map)?$").is_match(name) => {
-                    found.ways.push(Way::Address);
+                    found.methods.push(AccessMethod::Address);
                 }
                 _ => {}
             }
@@ -111,9 +116,9 @@ impl Contribution {
     }
 }
 
-// === impl Way ===
+// === impl AccessMethod ===
 
-impl Way {
+impl AccessMethod {
     fn from_options(options: &Options) -> Vec<Self> {
         let all = [
             (Self::Address, options.allow_list.is_some() || options.allow_list_config_map.is_some()),
@@ -121,7 +126,7 @@ impl Way {
             (Self::ApiKey, options.api_key_secret.is_some()),
             (Self::Service, options.auth_url.is_some()),
         ];
-        all.into_iter().filter_map(|(way, is_set)| is_set.then_some(way)).collect()
+        all.into_iter().filter_map(|(method, is_set)| is_set.then_some(method)).collect()
     }
 
     fn name(self) -> &'static str {

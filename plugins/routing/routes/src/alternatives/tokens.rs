@@ -22,7 +22,7 @@ const COMMON_SCOPES: [&str; 6] = ["openid", "profile", "email", "address", "phon
 const ENTRA_V1_HOST: &str = "sts.windows.net";
 
 /// A token or a login.
-struct Way<'a> {
+struct ClaimRequirements<'a> {
     name: &'static str,
     option: &'static str,
     required: &'a [RequiredClaim],
@@ -30,14 +30,15 @@ struct Way<'a> {
 
 pub(crate) fn report(translation: &mut Translation, options: &Options, notation: Notation) {
     let (Some(token_issuers), Some(login_issuer)) = (&options.jwt_issuer, &options.oidc_issuer) else { return };
-    let token = Way::new("a bearer token", "jwt-required-claims", options.jwt_required_claims.as_deref());
-    let login = Way::new("a login", LOGIN_OPTION, options.oidc_required_claims.as_deref());
-    for (way, other) in [(&token, &login), (&login, &token)] {
-        let skipped = way.skipped_claims(other).join(", ");
-        if !skipped.is_empty() && !way.selects_other_clients(other) {
-            let own = notation.label(way.option);
+    let token = ClaimRequirements::new("a bearer token", "jwt-required-claims", options.jwt_required_claims.as_deref());
+    let login = ClaimRequirements::new("a login", LOGIN_OPTION, options.oidc_required_claims.as_deref());
+    for (credential, other) in [(&token, &login), (&login, &token)] {
+        let skipped = credential.skipped_claims(other).join(", ");
+        if !skipped.is_empty() && !credential.selects_other_clients(other) {
+            let own = notation.label(credential.option);
             let others = notation.label(other.option);
-            let message = format!("{} is enough for access, and skips what {others} requires of {skipped}", way.name);
+            let message =
+                format!("{} is enough for access, and skips what {others} requires of {skipped}", credential.name);
             let hint =
                 format!("require the same in {own}, or add the claim `{ISSUER_CLAIM}` there if this is intended");
             warn(translation, message, &hint);
@@ -86,7 +87,7 @@ fn implies(given: &RequiredClaim, wanted: &RequiredClaim) -> bool {
 }
 
 /// Returns whether a requirement describes the token, and excludes no user.
-fn is_formal(required: &RequiredClaim) -> bool {
+fn excludes_no_user(required: &RequiredClaim) -> bool {
     let has_common_scope = |scopes: &[String]| scopes.iter().any(|scope| COMMON_SCOPES.contains(&scope.as_str()));
     match required.0.as_str() {
         ISSUER_CLAIM | "aud" | "token_use" | "typ" | "ver" => true,
@@ -97,11 +98,11 @@ fn is_formal(required: &RequiredClaim) -> bool {
 }
 
 /// Returns whether an ordinary user of a provider is likely to meet a requirement.
-fn is_common(required: &RequiredClaim) -> bool {
-    is_formal(required) || required.1.is_none() || required.0 == "email_verified"
+fn is_commonly_met(required: &RequiredClaim) -> bool {
+    excludes_no_user(required) || required.1.is_none() || required.0 == "email_verified"
 }
 
-impl<'a> Way<'a> {
+impl<'a> ClaimRequirements<'a> {
     fn new(name: &'static str, option: &'static str, required: Option<&'a [RequiredClaim]>) -> Self {
         Self { name, option, required: required.unwrap_or_default() }
     }
@@ -120,16 +121,16 @@ impl<'a> Way<'a> {
         let is_replaced = |(name, _): &RequiredClaim| {
             CLIENT_CLAIMS.contains(&name.as_str())
                 && self.option == LOGIN_OPTION
-                && !self.required.iter().all(is_formal)
+                && !self.required.iter().all(excludes_no_user)
         };
         let skipped = other.required.iter().filter(|requirement| {
-            !is_formal(requirement) && !is_replaced(requirement) && !self.guarantees(requirement)
+            !excludes_no_user(requirement) && !is_replaced(requirement) && !self.guarantees(requirement)
         });
         distinct(skipped.map(|(name, _)| name.clone()).collect())
     }
 
     /// Returns whether this way has a rule of its own, such as a scope for programs beside a group for people.
     fn selects_other_clients(&self, other: &Self) -> bool {
-        self.requires(ISSUER_CLAIM) || self.required.iter().any(|own| !is_common(own) && !other.guarantees(own))
+        self.requires(ISSUER_CLAIM) || self.required.iter().any(|own| !is_commonly_met(own) && !other.guarantees(own))
     }
 }

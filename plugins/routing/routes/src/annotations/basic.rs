@@ -34,7 +34,7 @@ const BACKEND: [&str; 6] =
     ["load-balance", "timeout-server", "timeout-connect", "request-header", "backend-snippet", "check"];
 
 #[derive(Default, Serialize)]
-pub(crate) struct Basic {
+pub(crate) struct BasicSettings {
     /// The redirect, HSTS, passthrough and the protocol.
     pub(crate) policy: BTreeMap<&'static str, String>,
     /// Why the Ingress cannot be served.
@@ -62,10 +62,11 @@ pub(crate) fn field_option(field: &str) -> Option<&'static str> {
     POLICY.iter().find(|(known, ..)| *known == field).map(|(_, option, _)| *option)
 }
 
-pub(crate) fn parse(annotations: &OptionMap) -> Basic {
+pub(crate) fn parse(annotations: &OptionMap) -> BasicSettings {
     let written = |name: &str| annotations.get(&[PREFIX, name].concat()).filter(|value| !value.is_null()).map(to_text);
     let given = |name: &str| written(name).map(|text| spellings::plain(name, &text));
-    let mut basic = Basic { balance: DEFAULT_BALANCE.to_owned(), hint: FIX_ANNOTATION, ..Basic::default() };
+    let mut basic =
+        BasicSettings { balance: DEFAULT_BALANCE.to_owned(), hint: FIX_ANNOTATION, ..BasicSettings::default() };
     for (field, name, pattern) in POLICY {
         let text = given(name).and_then(|text| basic.checked(name, text, pattern));
         basic.policy.extend(text.filter(|text| field != "passthrough" || text == "true").map(|text| (field, text)));
@@ -74,7 +75,7 @@ pub(crate) fn parse(annotations: &OptionMap) -> Basic {
     basic
 }
 
-impl Basic {
+impl BasicSettings {
     /// Returns a valid value. Another one is skipped, or becomes the error.
     fn checked(&mut self, name: &str, value: String, pattern: &str) -> Option<String> {
         if is_valid(&value, pattern) {

@@ -12,14 +12,14 @@ use crate::{
         self,
         config_maps::{self, Loader},
     },
-    checks::Family,
+    checks::CheckFamily,
     ingress::{access, references::References},
     options::{OptionMap, Options, Role, option_role},
 };
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Defaults {
+pub(crate) struct DefaultAnnotationsInput {
     annotations: OptionMap,
     tables: Vec<Table>,
     namespace: String,
@@ -35,22 +35,22 @@ pub(crate) struct AccessInput {
 }
 
 /// Emits the options of the defaults.
-pub(crate) fn read(translation: &mut Translation, defaults: Defaults) -> Result<()> {
+pub(crate) fn read(translation: &mut Translation, defaults: DefaultAnnotationsInput) -> Result<()> {
     let mut input = AnnotationInput::new(defaults.annotations, defaults.tables, &defaults.namespace, defaults.settings);
     input.origin = Origin::Defaults;
-    let reading = super::read(translation, &mut input)?;
-    if !reading.rejected.is_empty() {
+    let parsed = super::read(translation, &mut input)?;
+    if !parsed.rejected.is_empty() {
         let problem = "spec.extraContext.default_annotations has keys that are unknown, unsupported or invalid";
         let hint = "fix or remove them; `haptic docs reference/annotations#value-forms` lists the forms";
-        return Err(Stop::invalid(format!("{problem}: {}", reading.rejected.join(", ")), hint));
+        return Err(Stop::invalid(format!("{problem}: {}", parsed.rejected.join(", ")), hint));
     }
-    if reading.summary.closed {
-        let messages: Vec<_> = reading.findings.iter().map(|finding| finding.message.as_str()).collect();
+    if parsed.summary.closed {
+        let messages: Vec<_> = parsed.findings.iter().map(|finding| finding.message.as_str()).collect();
         let problem = format!("spec.extraContext.default_annotations would close every route: {}", messages.join("; "));
         let hint = "fix or remove it; `haptic docs annotations#nginx-snippets` lists what is translated";
         return Err(Stop::invalid(problem, hint));
     }
-    translation.emit_typed("annotation-defaults", json!([]), reading.summary.own);
+    translation.emit_typed("annotation-defaults", json!([]), parsed.summary.own);
     Ok(())
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn access(
 ) -> Result<()> {
     let mut given: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
     let has_client_ca = given.client_ca().is_some();
-    let has_checks = !Family::from_options(&given).is_empty();
+    let has_checks = !CheckFamily::from_options(&given).is_empty();
     given.retain(|name| {
         matches!(option_role(name), Some(Role::Restriction | Role::Parameter))
             && (default_auth || !OptionGroup::ExternalAuth.contains(name))

@@ -11,7 +11,7 @@ pub(crate) const PREFIX: &str = "haptic.rs/";
 pub(super) const FIX_FIELD: &str = "fix or remove the field; `kubectl explain routepolicy.spec` describes it";
 
 #[derive(Default)]
-pub(crate) struct Converted {
+pub(crate) struct ConvertedFields {
     pub(crate) annotations: OptionMap,
     /// The native table, with the rows of the annotations.
     pub(crate) tables: Vec<Table>,
@@ -25,9 +25,10 @@ pub(crate) fn option_path(option: &str) -> String {
 }
 
 /// Reports and skips each field that the API server would have rejected.
-pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Result<Converted> {
+pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Result<ConvertedFields> {
     let names: Vec<String> = fields.keys().map(|field| key_name(field)).collect();
-    let mut converted = Converted { tables: translation.get(Query::tables(&names))?, ..Converted::default() };
+    let mut converted =
+        ConvertedFields { tables: translation.get(Query::tables(&names))?, ..ConvertedFields::default() };
     translation.wait()?;
     converted.tables.retain(Table::is_native);
     for ((field, value), name) in fields.iter().zip(names) {
@@ -120,8 +121,8 @@ fn value_to_text(key: &Key, value: &Value) -> std::result::Result<String, &'stat
 }
 
 /// Returns `None` if an item is invalid, or would be read as several.
-fn joined(list: &Value, separator: &str, value_to_text: impl Fn(&Value) -> Option<String>) -> Option<String> {
-    let texts = list.as_array()?.iter().map(|item| value_to_text(item).filter(|text| !text.contains(separator)));
+fn joined(list: &Value, separator: &str, item_to_text: impl Fn(&Value) -> Option<String>) -> Option<String> {
+    let texts = list.as_array()?.iter().map(|item| item_to_text(item).filter(|text| !text.contains(separator)));
     Some(texts.collect::<Option<Vec<_>>>()?.join(separator))
 }
 

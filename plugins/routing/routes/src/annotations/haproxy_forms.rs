@@ -131,13 +131,13 @@ pub(super) fn location(text: &str) -> Option<String> {
 
 /// Accepts the older form that names each header's source, as in `X-User:req.auth_response_header.x_user`.
 pub(super) fn oauth_headers(text: &str) -> Option<Vec<String>> {
-    let name_of = |item: &str| {
+    let header_name = |item: &str| {
         let (name, source) = item.split_once(':').unwrap_or((item, ""));
         let source = source.strip_prefix("req.auth_response_header.").unwrap_or(source);
         let source = source.replace("auth_response_email", "x-auth-request-email").replace('_', "-");
         (source.is_empty() || source.eq_ignore_ascii_case(name)).then(|| format!("{name},"))
     };
-    forms::names(&items(text).map(name_of).collect::<Option<String>>()?)
+    forms::names(&items(text).map(header_name).collect::<Option<String>>()?)
 }
 
 fn header_variable(name: &str) -> String {

@@ -45,7 +45,7 @@ fields!(Parameters("ingress-") {
     check_interval: u64,
 });
 
-struct Keys {
+struct KeyCombiner {
     given: Options,
     own: Parameters,
     /// The own parameters, laid over those of the operator's defaults.
@@ -56,7 +56,7 @@ struct Keys {
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let given = reader.options.clone();
     let own = reader.parameters()?;
-    let mut keys = Keys { given, own, effective: reader.with_defaults()?, derived: Options::default() };
+    let mut keys = KeyCombiner { given, own, effective: reader.with_defaults()?, derived: Options::default() };
     keys.paths();
     keys.headers();
     keys.addresses(reader.options.deny_list.clone().or(reader.input.defaults.deny_list.clone()).unwrap_or_default());
@@ -68,7 +68,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     Ok(())
 }
 
-impl Keys {
+impl KeyCombiner {
     fn paths(&mut self) {
         let Self { given, own, derived, .. } = self;
         if given.path_type == Some(PathType::Regex) {

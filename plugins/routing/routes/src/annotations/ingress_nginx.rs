@@ -172,8 +172,8 @@ fn skip_stray_auth_keys(reader: &mut TableReader<'_>) -> Result<(), String> {
     let is_exempt = reader.options.default_auth == Some(false);
     removed.retain(|name| is_exempt || !copied.iter().any(|header| header.eq_ignore_ascii_case(name)));
     if !removed.is_empty() {
-        let of_defaults = defaults.remove_request_headers.clone().unwrap_or_default();
-        reader.options.remove_request_headers = Some([of_defaults, removed].concat());
+        let removed_by_defaults = defaults.remove_request_headers.clone().unwrap_or_default();
+        reader.options.remove_request_headers = Some([removed_by_defaults, removed].concat());
     }
     let names = reader.options.names();
     for (key, option) in AUTH_KEYS {

@@ -12,7 +12,7 @@ pub(crate) fn report(translation: &mut Translation, labels: OptionMap) -> Result
         translation.get(Query::setting_keys("annotation_vocabularies").field(&["haptic", "keys"]))?;
     let report = |(key, value): (String, Value)| {
         let is_known = basic::is_basic(&key)
-            || key.strip_prefix(PREFIX).is_some_and(|name| known.iter().any(|label| label == name));
+            || key.strip_prefix(PREFIX).is_some_and(|name| known.iter().any(|known_name| known_name == name));
         let restricts = suggests_restriction(&key, &value);
         let effect = if restricts { ", so it does not protect the routes" } else { "" };
         let message = format!("{key} is a label{effect}; only annotations have an effect");

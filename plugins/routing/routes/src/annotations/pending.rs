@@ -13,7 +13,7 @@ use crate::{
 
 /// The lookups that the first pass over the annotations has found to be necessary.
 #[derive(Default, PartialEq)]
-pub(super) struct Pending {
+pub(super) struct PendingLookups {
     /// The nginx snippets to translate, by context.
     pub(super) snippets: BTreeMap<&'static str, String>,
     /// The path whose Service is oauth2-proxy.
@@ -29,7 +29,7 @@ pub(super) struct Pending {
 }
 
 #[derive(Default)]
-pub(super) struct Resolved {
+pub(super) struct LookupResults {
     pub(super) snippets: BTreeMap<&'static str, Snippet>,
     /// The variables that the snippets define.
     pub(super) variables: Vec<String>,
@@ -41,13 +41,13 @@ pub(super) struct Resolved {
     pub(super) accepts_long_lists: bool,
 }
 
-impl Pending {
-    pub(super) fn resolve(self, translation: &mut Translation, input: &AnnotationInput) -> Result<Resolved> {
+impl PendingLookups {
+    pub(super) fn resolve(self, translation: &mut Translation, input: &AnnotationInput) -> Result<LookupResults> {
         let form = |name: String| (name.clone(), translation.value(Query::setting("annotation_forms").field(&[&name])));
-        let mut resolved = Resolved {
+        let mut resolved = LookupResults {
             forms: self.forms.into_iter().map(form).collect(),
             matches: self.matches,
-            ..Resolved::default()
+            ..LookupResults::default()
         };
         resolved.accepts_long_lists = self.has_long_list && address_lists::can_be_stored(translation)?;
         for (key, text) in &self.documents {
@@ -75,7 +75,7 @@ impl Pending {
             resolved.snippets.extend(parse::<Option<Snippet>>(&snippet)?.map(|snippet| (context, snippet)));
         }
         translation.wait()?;
-        Ok(Resolved { variables, ..resolved })
+        Ok(LookupResults { variables, ..resolved })
     }
 }
 

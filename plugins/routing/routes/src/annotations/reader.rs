@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use translation::{FIX_ANNOTATION, Finding, Reason};
 
 use super::{
-    AnnotationInput, Origin, Progress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
+    AnnotationInput, Origin, ParseProgress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
     nginx_snippets, spellings,
-    table::{Annotation, Finish, Table},
+    table::{Annotation, FinishStep, Table},
 };
 use crate::options::{Fields, Options, positive};
 
@@ -21,13 +21,13 @@ const EXCERPT_CHARACTERS: usize = 200;
 pub(super) struct TableReader<'a> {
     pub(super) input: &'a AnnotationInput,
     pub(super) table: &'a Table,
-    pub(super) progress: &'a mut Progress,
+    pub(super) progress: &'a mut ParseProgress,
     pub(super) options: Options,
     pub(super) is_closed: bool,
 }
 
 impl<'a> TableReader<'a> {
-    pub(super) fn new(input: &'a AnnotationInput, table: &'a Table, progress: &'a mut Progress) -> Self {
+    pub(super) fn new(input: &'a AnnotationInput, table: &'a Table, progress: &'a mut ParseProgress) -> Self {
         Self { input, table, progress, options: Options::default(), is_closed: false }
     }
 
@@ -46,22 +46,22 @@ impl<'a> TableReader<'a> {
             } else {
                 self.progress.ignored.push(annotation.key.to_owned());
             }
-            self.progress.reading.summary.handled.push(annotation.key.to_owned());
+            self.progress.parsed.summary.handled.push(annotation.key.to_owned());
         }
         match self.table.finish {
             _ if !is_used => return Ok(None),
-            Some(Finish::IngressNginx) => ingress_nginx::finish(&mut self)?,
-            Some(Finish::Haproxytech) => haproxytech::finish(&mut self)?,
-            Some(Finish::HaproxyIngress) => haproxy_ingress::finish(&mut self)?,
+            Some(FinishStep::IngressNginx) => ingress_nginx::finish(&mut self)?,
+            Some(FinishStep::Haproxytech) => haproxytech::finish(&mut self)?,
+            Some(FinishStep::HaproxyIngress) => haproxy_ingress::finish(&mut self)?,
             None if self.table.is_native() => nginx_snippets::finish_native(&mut self)?,
             None => {}
         }
-        self.progress.reading.summary.closed |= self.is_closed;
+        self.progress.parsed.summary.closed |= self.is_closed;
         Ok(Some(self.options))
     }
 
     pub(super) fn report(&mut self, finding: Finding) {
-        self.progress.reading.findings.push(finding);
+        self.progress.parsed.findings.push(finding);
     }
 
     pub(super) fn close(&mut self, finding: Finding) {
@@ -181,9 +181,9 @@ impl<'a> TableReader<'a> {
             return Ok(Some(self.expected(key)));
         }
         let is_parameter = self.table.finish.is_some_and(|finish| match finish {
-            Finish::IngressNginx => ingress_nginx::Parameters::is_known(option),
-            Finish::Haproxytech => haproxytech::Parameters::is_known(option),
-            Finish::HaproxyIngress => haproxy_ingress::Parameters::is_known(option),
+            FinishStep::IngressNginx => ingress_nginx::Parameters::is_known(option),
+            FinishStep::Haproxytech => haproxytech::Parameters::is_known(option),
+            FinishStep::HaproxyIngress => haproxy_ingress::Parameters::is_known(option),
         });
         let is_parameter = is_parameter || (is_native && nginx_snippets::NATIVE_KEYS.contains(&option));
         if key.access && !is_parameter && !Options::is_known(option) {

@@ -21,13 +21,13 @@ pub(crate) struct Table {
     prefixes: Vec<String>,
     fallback_prefixes: Vec<String>,
     pub(super) defaults: OptionMap,
-    pub(super) finish: Option<Finish>,
+    pub(super) finish: Option<FinishStep>,
     pub(super) keys: BTreeMap<String, Key>,
 }
 
 /// The step that combines keys which depend on each other.
 #[derive(Clone, Copy, Deserialize)]
-pub(super) enum Finish {
+pub(super) enum FinishStep {
     #[serde(rename = "ingress-nginx-options")]
     IngressNginx,
     #[serde(rename = "haproxytech-options")]
@@ -91,7 +91,7 @@ impl Table {
     }
 
     /// Returns whether a key has one of the table's prefixes.
-    pub(crate) fn has_prefix_of(&self, key: &str) -> bool {
+    pub(crate) fn matches_prefix(&self, key: &str) -> bool {
         let (prefix, _) = split(key);
         self.prefixes.iter().any(|own| own == prefix) || self.falls_back_to(prefix)
     }
@@ -103,7 +103,7 @@ impl Table {
     }
 
     pub(super) fn row(&self, key: &str) -> Option<&Key> {
-        self.keys.get(split(key).1).filter(|_| self.has_prefix_of(key))
+        self.keys.get(split(key).1).filter(|_| self.matches_prefix(key))
     }
 
     pub(super) fn is_native(&self) -> bool {

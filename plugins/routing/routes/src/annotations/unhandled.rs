@@ -39,7 +39,7 @@ pub(crate) struct UnhandledInput {
 
 /// The keys by their effect, each with its likely spelling.
 #[derive(Default)]
-struct Unhandled {
+struct UnhandledKeys {
     access: Vec<String>,
     /// Access annotations under a similar prefix. They close nothing, because a user's snippet may enforce them.
     misplaced: Vec<String>,
@@ -49,7 +49,7 @@ struct Unhandled {
 
 /// Reports the keys, and returns whether the routes must be closed.
 pub(crate) fn report(translation: &mut Translation, input: UnhandledInput) -> Result<bool> {
-    let mut found = Unhandled::default();
+    let mut found = UnhandledKeys::default();
     for key in &input.keys {
         let text = input.annotations.get(key).map(to_text).unwrap_or_default();
         if let Some(name) = controller_key_name(key) {
@@ -114,7 +114,7 @@ fn closest(translation: &mut Translation, name: &str, candidates: &[&str]) -> Re
     translation.get(Query::filter("closest_name", json!([name, candidates])))
 }
 
-impl Unhandled {
+impl UnhandledKeys {
     fn add_foreign(
         &mut self,
         translation: &mut Translation,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Finding, Query, Reason, Result, Translation, decode, to_text};
 
-use super::{BackendInput, BackendKind, Outage, ResolvedBackend, ServiceSpec, rules::Version, shortened};
+use super::{BackendInput, BackendKind, Outage, ResolvedBackend, ServiceSpec, rules::HaproxyVersion, shortened};
 use crate::{
     ingress::backend::nearby::{self, NearbyInput},
     options::OptionMap,
@@ -169,8 +169,8 @@ impl BackendInput {
         }
         if backend.gateway.is_some() || matches!(backend.kind, BackendKind::Plain | BackendKind::Timed) {
             // Pods in different zones must select the same server for a cookie or a hash.
-            let obstacle = backend.hashing().or(resolved.rules.uncopyable(&self.own_rules));
-            resolved.copies = self.copies(translation, service, &port_name, obstacle)?;
+            let blocking_directive = backend.hashing().or(resolved.rules.uncopyable(&self.own_rules));
+            resolved.copies = self.copies(translation, service, &port_name, blocking_directive)?;
         }
         let is_down = resolved.servers.iter().all(|Server(.., is_disabled, _)| *is_disabled);
         let message = || format!("{} has no ready endpoint for port {}", backend.label(), backend.port);
@@ -200,21 +200,22 @@ impl BackendInput {
         translation: &mut Translation,
         service: &ServiceSpec,
         port_name: &str,
-        obstacle: Option<&str>,
+        blocking_directive: Option<&str>,
     ) -> Result<Vec<NearbyCopy>> {
         let distribution = service.traffic_distribution.clone().filter(|distribution| !distribution.is_empty());
         let has_mode =
             self.topology_mode.as_str().is_some_and(|mode| !mode.is_empty() && !mode.eq_ignore_ascii_case("disabled"));
         let is_requested = distribution.is_some() || has_mode;
-        let adds_backends = self.haproxy >= Version(3, 4);
-        if let Some(obstacle) = obstacle.filter(|_| is_requested) {
+        let adds_backends = self.haproxy >= HaproxyVersion(3, 4);
+        if let Some(blocking_directive) = blocking_directive.filter(|_| is_requested) {
             let service = self.backend.label();
-            let message = format!("the traffic distribution of {service} has no effect on a backend with `{obstacle}`");
+            let message =
+                format!("the traffic distribution of {service} has no effect on a backend with `{blocking_directive}`");
             let hint = "remove the affinity, hashing or directive, or accept requests across zones";
             translation.warn(&Finding::warning(Reason::UnsupportedValue, message, hint));
         }
         let is_hinted = adds_backends && endpoints(&self.slices).any(|endpoint| endpoint.hints.is_some());
-        if obstacle.is_some() || !(is_requested || is_hinted) {
+        if blocking_directive.is_some() || !(is_requested || is_hinted) {
             return Ok(Vec::new());
         }
         let slices = self.slices.iter().map(|slice| json!(slice)).collect();

@@ -16,11 +16,11 @@ const COPYABLE: [&str; 7] =
 
 /// The major and the minor version of HAProxy.
 #[derive(Clone, Copy, Default, PartialEq, PartialOrd, Deserialize)]
-pub(crate) struct Version(pub(super) u16, pub(super) u16);
+pub(crate) struct HaproxyVersion(pub(super) u16, pub(super) u16);
 
 #[derive(Default, PartialEq, Serialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is one independent rule")]
-pub(crate) struct Rules {
+pub(crate) struct BackendRules {
     #[serde(skip_serializing_if = "is_default")]
     is_misdirected: bool,
     /// The `retry` of a Gateway API rule: the number of retries, and further conditions.
@@ -66,8 +66,8 @@ struct RetryOn {
     lacks_429: bool,
 }
 
-impl Rules {
-    pub(crate) fn for_backend(backend: &Backend, haproxy: Version) -> Self {
+impl BackendRules {
+    pub(crate) fn for_backend(backend: &Backend, haproxy: HaproxyVersion) -> Self {
         let mut rules = Self {
             is_misdirected: backend.kind == BackendKind::Misdirected,
             route_retry: backend
@@ -87,7 +87,7 @@ impl Rules {
         rules
     }
 
-    fn add_options(&mut self, options: Options, haproxy: Version) {
+    fn add_options(&mut self, options: Options, haproxy: HaproxyVersion) {
         self.note = options.request_header;
         self.directives.extend(options.backend_snippet);
         self.has_affinity = options.affinity_cookie.is_some();
@@ -106,7 +106,7 @@ impl Rules {
             .detects_outliers
             .then(|| options.check_timeout.filter(|timeout| *timeout > 0).unwrap_or(OUTLIER_HEALTH_CHECK_TIMEOUT));
         // From 3.4 on, a rule sets the first two for each request.
-        let fixed = |time: Option<u64>| time.filter(|_| haproxy < Version(3, 4));
+        let fixed = |time: Option<u64>| time.filter(|_| haproxy < HaproxyVersion(3, 4));
         let timeouts = [
             ("connect", fixed(options.connect_timeout)),
             ("queue", fixed(options.queue_timeout)),
@@ -123,7 +123,7 @@ impl Rules {
         self.retry_on.is_some() || !self.route_retry.is_empty()
     }
 
-    pub(super) fn report(&self, translation: &mut Translation, Version(major, minor): Version) {
+    pub(super) fn report(&self, translation: &mut Translation, HaproxyVersion(major, minor): HaproxyVersion) {
         if self.retry_on.as_ref().is_some_and(|retry| retry.lacks_429) {
             let message = format!("HAProxy {major}.{minor} cannot retry after status 429");
             translation.warn(&Finding::warning(Reason::UnsupportedAnnotation, message, "use HAProxy 3.2 or newer"));
@@ -139,10 +139,10 @@ impl Rules {
 }
 
 impl RetryOn {
-    fn new(mut conditions: Vec<String>, haproxy: Version) -> Self {
+    fn new(mut conditions: Vec<String>, haproxy: HaproxyVersion) -> Self {
         let mut take = |name: &str| conditions.extract_if(.., |condition| condition == name).count() > 0;
         let is_for_all_methods = take("non-idempotent");
-        let lacks_429 = haproxy < Version(3, 2) && take("429");
+        let lacks_429 = haproxy < HaproxyVersion(3, 2) && take("429");
         Self { conditions: non_empty(conditions).unwrap_or(vec!["none".to_owned()]), is_for_all_methods, lacks_429 }
     }
 }

@@ -7,7 +7,7 @@ use translation::{Finding, Reason, Result, Translation, to_text};
 use super::{
     Backend, BackendInput, BackendKind, ServicePort, ServiceSpec,
     endpoints::{Server, Slice},
-    rules::Version,
+    rules::HaproxyVersion,
 };
 
 /// The name of the disabled server that stands for a Service without endpoints. HAProxy validates its options.
@@ -27,7 +27,7 @@ pub(crate) struct ServersCall {
     drained: Vec<String>,
     service: Option<ServiceSpec>,
     slices: Vec<Slice>,
-    haproxy: Version,
+    haproxy: HaproxyVersion,
 }
 
 /// The arguments of the function `server`.

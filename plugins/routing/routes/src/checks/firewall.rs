@@ -3,11 +3,11 @@
 use route_model::Check;
 use translation::{Finding, Query, Reason, Result, Translation, to_text};
 
-use super::{Declared, Stage};
+use super::{CheckStage, DeclaredCheck};
 use crate::options::OptionMap;
 
 /// Returns the check for an application, or `None` after a finding.
-pub(super) fn resolve(translation: &mut Translation, application: &str) -> Result<Option<Declared>> {
+pub(super) fn resolve(translation: &mut Translation, application: &str) -> Result<Option<DeclaredCheck>> {
     let application = application.to_owned();
     let agents = translation.get::<OptionMap>(Query::setting("firewall_agents"))?;
     let lists = agents.values().filter_map(|agent| agent["applications"].as_array());
@@ -20,7 +20,13 @@ pub(super) fn resolve(translation: &mut Translation, application: &str) -> Resul
         format!("use one of {}, or add it to the setting firewall_agents", known.join(", "))
     } else {
         let check = Check { id: application, name: Check::FIREWALL.to_owned(), ..Check::default() };
-        return Ok(Some(Declared { check, stage: Stage::Firewall, limit: None, callback: None, cookie_domain: None }));
+        return Ok(Some(DeclaredCheck {
+            check,
+            stage: CheckStage::Firewall,
+            limit: None,
+            callback: None,
+            cookie_domain: None,
+        }));
     };
     let message = format!("no firewall serves the application {application}");
     translation.warn(&Finding::warning(Reason::UnresolvedReference, message, &hint));

@@ -10,7 +10,7 @@ use translation::{
     distinct,
 };
 
-use super::{Declared, Family, Owner};
+use super::{CheckFamily, CheckOwner, DeclaredCheck};
 use crate::{
     alternatives::{Notation, tokens},
     ingress::{parent_wildcard, target::TargetSettings},
@@ -23,8 +23,8 @@ const CALLBACKS: &str = "_ingress-callbacks";
 
 #[derive(Default)]
 pub(crate) struct IngressChecks {
-    pub(crate) defaults: Vec<Declared>,
-    pub(crate) own: Vec<Declared>,
+    pub(crate) defaults: Vec<DeclaredCheck>,
+    pub(crate) own: Vec<DeclaredCheck>,
     /// The filters for the responses of the defaults' checks.
     default_filters: Filters,
 }
@@ -44,19 +44,19 @@ impl IngressChecks {
         options: &Options,
     ) -> Result<Option<Self>> {
         let mut defaults = Ok(Vec::new());
-        let mut of_policies = Ok(Vec::new());
+        let mut policy_checks = Ok(Vec::new());
         let mut default_filters = Filters::default();
         if options.default_checks.is_some() {
             let applies = |name: &str| name.ends_with("response-headers");
             let settings = TargetSettings { https_redirect: false, public_https_port: 443, hsts: String::new() };
             default_filters = outer::filters(&outer::default_options(translation)?, applies, &settings)?;
-            defaults = super::declare_default_checks(translation)?;
+            defaults = super::read_default_checks(translation)?;
         }
-        if !Family::from_options(options).is_empty() {
-            of_policies = policies::ingress::checks(translation, namespace, name, named_policies)?;
+        if !CheckFamily::from_options(options).is_empty() {
+            policy_checks = policies::ingress::checks(translation, namespace, name, named_policies)?;
             translation.wait()?;
         }
-        let (defaults, mut own) = match (defaults, of_policies) {
+        let (defaults, mut own) = match (defaults, policy_checks) {
             (Ok(defaults), Ok(own)) => (defaults, own),
             (Err(problem), _) | (_, Err(problem)) => {
                 translation.warn(&Finding::warning(Reason::UnresolvedReference, problem, ""));
@@ -65,9 +65,10 @@ impl IngressChecks {
         };
         // The options also have the fields of the policies, which have declared their checks themselves.
         let declared: Vec<_> = own.iter().map(|check| check.stage.family()).collect();
-        let options = options.only(|option| !Family::includes(&declared, option));
+        let options = options.only(|option| !CheckFamily::includes(&declared, option));
         tokens::report(translation, &options, Notation::Annotations);
-        let Some(annotated) = super::declare(translation, Owner::Object(namespace, "Ingress", name), &options)? else {
+        let Some(annotated) = super::declare(translation, CheckOwner::Object(namespace, "Ingress", name), &options)?
+        else {
             return Ok(None);
         };
         own.extend(annotated);
@@ -96,7 +97,7 @@ impl IngressChecks {
         if !self.defaults.is_empty() {
             let mut filters = Filters { body: target.filters.body, ..self.default_filters.clone() };
             outer::share_transport(&mut filters, &target.filters);
-            let checks = super::without_details(&self.defaults);
+            let checks = super::to_model_checks(&self.defaults);
             let mut level = OuterPolicy { checks, filters, ..OuterPolicy::default() };
             // The Ingress's options have the defaults' CORS, unless it replaces that.
             outer::set_cors(&mut level, &target.filters);

@@ -2,11 +2,11 @@
 
 use route_model::{AccessControl, Target};
 
-use super::Declared;
+use super::DeclaredCheck;
 use crate::policies::filters::normalized;
 
 /// Returns phrases that complete "served without". `own` has the route's checks, and `outer` all others.
-pub(crate) fn list(target: &Target, outer: &[Declared], own: &[Declared]) -> Vec<String> {
+pub(crate) fn list(target: &Target, outer: &[DeclaredCheck], own: &[DeclaredCheck]) -> Vec<String> {
     if target.checks.is_empty() {
         return Vec::new();
     }

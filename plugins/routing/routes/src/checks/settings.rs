@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{Family, LimitFacts, Stage};
+use super::{CheckFamily, CheckStage, LimitFacts};
 use crate::options::{Options, Rate, is_on};
 
 const DEFAULT_SESSION_MILLISECONDS: u64 = 24 * 3_600_000;
@@ -38,10 +38,10 @@ pub(crate) enum FailurePolicy {
 }
 
 /// A check that is not declared yet.
-pub(super) struct Wanted {
+pub(super) struct PendingCheck {
     /// Its name in findings.
     pub(super) label: String,
-    pub(super) stage: Stage,
+    pub(super) stage: CheckStage,
     /// The fields for `declare_check`, except the tenant, the owner and the Secrets.
     pub(super) definition: Value,
     pub(super) secrets: Vec<Secret>,
@@ -67,8 +67,9 @@ pub(crate) fn find_problem(own: &Options, defaults: &Options, label: impl Fn(&st
     if let Some([first, second]) = EXCLUSIVE.iter().find(|pair| pair.iter().all(|option| has(option))) {
         return Some(format!("{} and {} exclude each other", label(first), label(second)));
     }
-    let of_issuer = names.iter().find(|option| option.starts_with("issuer-") && Family::for_option(option).is_some());
-    if let Some(given) = of_issuer.filter(|_| !has("jwt-issuer") && !has("oidc-issuer")) {
+    let issuer_option =
+        names.iter().find(|option| option.starts_with("issuer-") && CheckFamily::for_option(option).is_some());
+    if let Some(given) = issuer_option.filter(|_| !has("jwt-issuer") && !has("oidc-issuer")) {
         return Some(format!("{} needs {} or {}", label(given), label("jwt-issuer"), label("oidc-issuer")));
     }
     REQUIRED.iter().find_map(|(start, required)| {
@@ -79,16 +80,16 @@ pub(crate) fn find_problem(own: &Options, defaults: &Options, label: impl Fn(&st
 }
 
 /// Returns the checks of some options, in their order.
-pub(super) fn list(options: &Options) -> Vec<Wanted> {
+pub(super) fn list(options: &Options) -> Vec<PendingCheck> {
     let plugins = options.plugins.iter().flatten().cloned().map(plugin);
     let mut all: Vec<_> = [login(options), limit(options)].into_iter().flatten().chain(plugins).collect();
-    all.sort_by_key(|wanted| wanted.stage);
+    all.sort_by_key(|pending| pending.stage);
     all
 }
 
 /// Returns one check for the token and the login, because either of them is enough.
-fn login(options: &Options) -> Option<Wanted> {
-    let mut wanted = match (jwt(options), oidc(options)) {
+fn login(options: &Options) -> Option<PendingCheck> {
+    let mut pending = match (jwt(options), oidc(options)) {
         (Some(mut jwt), Some(mut oidc)) => {
             let mut bearer = jwt.definition["settings"].take();
             add_if_set(&mut bearer, [("has_key_secret", json!(!jwt.secrets.is_empty()))]);
@@ -98,13 +99,13 @@ fn login(options: &Options) -> Option<Wanted> {
         }
         (jwt, oidc) => jwt.or(oidc)?,
     };
-    wanted.secrets.extend(Secret::new("issuer-ca-secret", options.issuer_ca_secret.as_ref(), "ca.crt"));
-    wanted.secrets.extend(Secret::new("issuer-token-secret", options.issuer_token_secret.as_ref(), "token"));
-    add_if_set(&mut wanted.definition, [("ca_config_map", json!(options.issuer_ca_config_map))]);
-    Some(wanted)
+    pending.secrets.extend(Secret::new("issuer-ca-secret", options.issuer_ca_secret.as_ref(), "ca.crt"));
+    pending.secrets.extend(Secret::new("issuer-token-secret", options.issuer_token_secret.as_ref(), "token"));
+    add_if_set(&mut pending.definition, [("ca_config_map", json!(options.issuer_ca_config_map))]);
+    Some(pending)
 }
 
-fn jwt(options: &Options) -> Option<Wanted> {
+fn jwt(options: &Options) -> Option<PendingCheck> {
     let issuers = issuers(options.jwt_issuer.as_ref()?);
     let mut settings = json!({
         "issuer": issuers[0],
@@ -121,7 +122,7 @@ fn jwt(options: &Options) -> Option<Wanted> {
     ];
     add_if_set(&mut settings, optional);
     let secrets = Secret::new("jwt-jwks-secret", options.jwt_jwks_secret.as_ref(), "jwks.json").into_iter().collect();
-    Some(Wanted { secrets, ..Wanted::new("the JWT check", Stage::Login, "jwt", settings) })
+    Some(PendingCheck { secrets, ..PendingCheck::new("the JWT check", CheckStage::Login, "jwt", settings) })
 }
 
 /// Splits a list of issuers that has a URL. Any other text is one issuer, such as `Example, Inc.` or an LDAP name.
@@ -134,7 +135,7 @@ pub(crate) fn issuers(text: &str) -> Vec<&str> {
     }
 }
 
-fn oidc(options: &Options) -> Option<Wanted> {
+fn oidc(options: &Options) -> Option<PendingCheck> {
     let callback = options.oidc_redirect_path.as_deref().unwrap_or("/oauth2/callback");
     let mut settings = json!({
         "issuer": options.oidc_issuer.as_ref()?,
@@ -160,11 +161,11 @@ fn oidc(options: &Options) -> Option<Wanted> {
     ];
     add_if_set(&mut settings, optional);
     let secret = Secret::new("oidc-secret", options.oidc_secret.as_ref(), "client-secret");
-    Some(Wanted {
+    Some(PendingCheck {
         secrets: secret.map(|secret| Secret { optional_keys: &["session-secret"], ..secret }).into_iter().collect(),
         callback: Some(callback.to_owned()),
         cookie_domain: options.oidc_cookie_domain.clone(),
-        ..Wanted::new("the OIDC login", Stage::Login, "oidc", settings)
+        ..PendingCheck::new("the OIDC login", CheckStage::Login, "oidc", settings)
     })
 }
 
@@ -175,29 +176,33 @@ fn add_if_set<const N: usize>(object: &mut Value, fields: [(&str, Value); N]) {
     }
 }
 
-fn limit(options: &Options) -> Option<Wanted> {
+fn limit(options: &Options) -> Option<PendingCheck> {
     let rate = |&Rate(requests, period, more)| json!({ "requests": requests, "period_ms": period, "burst": more + 1 });
     let rates: Value = options.shared_rate_limit.as_ref()?.iter().map(rate).collect();
     let (stage, key) = match options.shared_rate_limit_key.as_deref().and_then(|key| key.split_once(':')) {
-        None => (Stage::LimitByAddress, json!("address")),
-        Some(("header", name)) => (Stage::LimitByKey, json!({ "header": name.to_ascii_lowercase() })),
-        Some((_, name)) => (Stage::LimitByKey, json!({ "claim": name })),
+        None => (CheckStage::LimitByAddress, json!("address")),
+        Some(("header", name)) => (CheckStage::LimitByKey, json!({ "header": name.to_ascii_lowercase() })),
+        Some((_, name)) => (CheckStage::LimitByKey, json!({ "claim": name })),
     };
     let has_local_limit = options.rate_limit.is_some() || options.connection_limit.is_some();
     let header = key["header"].as_str().map(str::to_owned);
     let limit = Some(LimitFacts { header, has_unused_exemption: options.limit_exempt.is_some() && !has_local_limit });
     let settings = json!({ "rates": rates, "key": key, "status": options.limit_status.unwrap_or(429) });
-    Some(Wanted { limit, ..Wanted::new("the shared rate limit", stage, "rate-limit", settings) })
+    Some(PendingCheck { limit, ..PendingCheck::new("the shared rate limit", stage, "rate-limit", settings) })
 }
 
-fn plugin(PluginUse { name, settings, failure_policy }: PluginUse) -> Wanted {
-    let mut wanted =
-        Wanted::new(&format!("the plugin {name}"), Stage::Plugin, "plugin", settings.unwrap_or_default().into());
-    wanted.definition["plugin"] = name.into();
+fn plugin(PluginUse { name, settings, failure_policy }: PluginUse) -> PendingCheck {
+    let mut pending = PendingCheck::new(
+        &format!("the plugin {name}"),
+        CheckStage::Plugin,
+        "plugin",
+        settings.unwrap_or_default().into(),
+    );
+    pending.definition["plugin"] = name.into();
     if failure_policy == Some(FailurePolicy::Ignore) {
-        wanted.definition["on_failure"] = "allow".into();
+        pending.definition["on_failure"] = "allow".into();
     }
-    wanted
+    pending
 }
 
 impl Secret {
@@ -206,8 +211,8 @@ impl Secret {
     }
 }
 
-impl Wanted {
-    fn new(label: &str, stage: Stage, kind: &str, settings: Value) -> Self {
+impl PendingCheck {
+    fn new(label: &str, stage: CheckStage, kind: &str, settings: Value) -> Self {
         let mut definition = json!({ "kind": kind, "on_failure": "deny" });
         definition["settings"] = settings;
         Self {

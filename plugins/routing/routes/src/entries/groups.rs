@@ -10,7 +10,7 @@ const TABLE: &str = "routes.map";
 
 /// The common arguments, and the map and the key of each entry.
 #[derive(Serialize)]
-pub(crate) struct Group(Arguments, Vec<(&'static str, String)>);
+pub(crate) struct EntryGroup(Arguments, Vec<(&'static str, String)>);
 
 #[derive(Default, Serialize)]
 struct Arguments {
@@ -33,21 +33,22 @@ struct Arguments {
     overflow: Value,
 }
 
-pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<Group> {
+pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<EntryGroup> {
     let RouteEntries { value: common, backends, guard, order, entries, candidates, fragments } = route;
     let with_targets =
         |value| Arguments { value, order: order.clone(), backends: backends.clone(), ..Arguments::default() };
-    let mut groups: Vec<Group> = Vec::new();
+    let mut groups: Vec<EntryGroup> = Vec::new();
     for MapEntry { map, key, value, join } in entries {
         let text = value.as_ref().unwrap_or(&common);
-        if let Some(Group(_, keys)) =
-            groups.iter_mut().find(|Group(group_key, _)| group_key.join == join && group_key.value == *text)
+        if let Some(EntryGroup(_, keys)) =
+            groups.iter_mut().find(|EntryGroup(arguments, _)| arguments.join == join && arguments.value == *text)
         {
             keys.push((map, key));
         } else {
             let own =
                 value.map_or_else(|| with_targets(common.clone()), |value| Arguments { value, ..Arguments::default() });
-            groups.push(Group(Arguments { join, guard, yields: yields && join.is_none(), ..own }, vec![(map, key)]));
+            groups
+                .push(EntryGroup(Arguments { join, guard, yields: yields && join.is_none(), ..own }, vec![(map, key)]));
         }
     }
     for Candidate { keys, value, order, shadowed_by_guards, condition } in candidates {
@@ -55,13 +56,13 @@ pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<Group> {
         let overflow = json!({ "prefix": "?", "skipped": "haptic-invalid||guard=1" });
         let order = order.map_or(own.order, Vec::from);
         let arguments = Arguments { join: Some('^'), order, guard, shadowed_by_guards, condition, overflow, ..own };
-        groups.push(Group(arguments, keys.into_iter().map(|key| (TABLE, key)).collect()));
+        groups.push(EntryGroup(arguments, keys.into_iter().map(|key| (TABLE, key)).collect()));
     }
-    groups.extend(fragments.into_iter().map(|(key, value)| Group::single(TABLE, key, value)));
+    groups.extend(fragments.into_iter().map(|(key, value)| EntryGroup::single(TABLE, key, value)));
     groups
 }
 
-impl Group {
+impl EntryGroup {
     pub(crate) fn single(map: &'static str, key: String, value: String) -> Self {
         Self(Arguments { value, ..Arguments::default() }, vec![(map, key)])
     }

@@ -27,7 +27,7 @@ pub(crate) const HASHED: [&str; 6] = ["source", "uri", "hash", "hdr", "url_param
 
 /// The settings in which a backend differs from a plain one.
 #[derive(Clone, PartialEq, Serialize)]
-pub(crate) struct Variant {
+pub(crate) struct BackendVariant {
     pub(crate) balance: String,
     /// The protocol and its Secrets.
     pub(crate) policy: Value,
@@ -80,7 +80,7 @@ pub(crate) struct SecretFile {
 }
 
 /// Returns the variant for some options, or `None` if a plain backend will do.
-pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Balance<'_>) -> Option<Variant> {
+pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Balance<'_>) -> Option<BackendVariant> {
     let health_check =
         [options.check_interval, options.check_timeout, options.check_port, options.check_rise, options.check_fall];
     let has_health_check = health_check != [None; 5] || options.check_path.is_some() || options.check_request.is_some();
@@ -129,7 +129,7 @@ pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Bala
     rules.outlier_errors = keywords["error_limit"].as_u64();
     let directives = directives.map(str::to_owned);
     let is_upstream = is_on(options.service_upstream);
-    Some(Variant { balance, policy, keywords, rules, directives, is_upstream })
+    Some(BackendVariant { balance, policy, keywords, rules, directives, is_upstream })
 }
 
 /// Selects the protocol of a Service port.

@@ -8,8 +8,8 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 
 use super::{
     ServiceRef, Spec,
-    facts::{Fact, Hosts},
-    summary::Summary,
+    facts::{HostFact, NamespaceHosts},
+    summary::IngressSummary,
 };
 use crate::options::{CertificateMode, Options, Satisfy};
 
@@ -21,12 +21,12 @@ pub(super) const BALANCE_OPTIONS: [&str; 2] = ["load-balance", "hash-by"];
 pub(crate) struct CanaryInput {
     metadata: Metadata,
     spec: Option<Spec>,
-    summary: Summary,
+    summary: IngressSummary,
 }
 
 /// One path of a canary.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Offer {
+pub(super) struct CanaryPath {
     name: String,
     pub(super) path: String,
     pub(super) service: ServiceRef,
@@ -36,7 +36,10 @@ pub(super) struct Offer {
 
 /// Offers the paths of a canary to the main Ingresses of its namespace.
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn offer(translation: &mut Translation, CanaryInput { metadata, spec, summary }: CanaryInput) -> Result<()> {
+pub(crate) fn publish_paths(
+    translation: &mut Translation,
+    CanaryInput { metadata, spec, summary }: CanaryInput,
+) -> Result<()> {
     for (host, path) in spec.iter().flat_map(Spec::host_paths) {
         let Some(service) = ServiceRef::parse(&path.backend) else { continue };
         if summary.services.get(&service.name).is_some_and(|service| service.restricts) {
@@ -48,8 +51,8 @@ pub(crate) fn offer(translation: &mut Translation, CanaryInput { metadata, spec,
         }
         let options = summary.options.clone().unwrap_or_default();
         let protection = summary.protection.clone();
-        let offer = Offer { name: metadata.name.clone(), path: path.text(), service, options, protection };
-        Fact::Canary(Box::new(offer)).emit(translation, &metadata.namespace, host);
+        let canary_path = CanaryPath { name: metadata.name.clone(), path: path.text(), service, options, protection };
+        HostFact::Canary(Box::new(canary_path)).emit(translation, &metadata.namespace, host);
     }
     Ok(())
 }
@@ -59,8 +62,8 @@ pub(super) fn report(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &Spec,
-    hosts: &Hosts<'_>,
-    summary: &Summary,
+    hosts: &NamespaceHosts<'_>,
+    summary: &IngressSummary,
 ) -> Result<()> {
     let namespace = &metadata.namespace;
     let main = main_paths(translation, &metadata.namespace, spec)?;
@@ -102,8 +105,8 @@ pub(super) fn report(
     Ok(())
 }
 
-/// Returns the options of a canary that none of the main Ingresses has. [`Offer::is_admitted`] reports access control.
-fn ignored_options(canary: &Summary, main: &[Options]) -> Vec<String> {
+/// Returns the options of a canary that none of the main Ingresses has. [`CanaryPath::is_protected_by_main`] reports access control.
+fn ignored_options(canary: &IngressSummary, main: &[Options]) -> Vec<String> {
     let protection = canary.protection.names();
     let mut names = canary.own.names();
     names.retain(|name| {
@@ -127,7 +130,7 @@ fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> 
         for path in
             spec.host_paths().map(|(host, path)| [host, &path.text()].concat()).filter(|key| wanted.contains(key))
         {
-            let summary: Summary = translation.get(Query::first("ingress-options", json!([namespace, name])))?;
+            let summary: IngressSummary = translation.get(Query::first("ingress-options", json!([namespace, name])))?;
             if !summary.is_canary() {
                 paths.entry(path).or_default().push(summary.options.unwrap_or(summary.own));
             }
@@ -136,9 +139,9 @@ fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> 
     Ok(paths)
 }
 
-impl Offer {
+impl CanaryPath {
     /// Returns whether the main Ingress has all the access control of the canary, and reports it otherwise.
-    pub(super) fn is_admitted(&self, translation: &mut Translation, namespace: &str, main: &Options) -> bool {
+    pub(super) fn is_protected_by_main(&self, translation: &mut Translation, namespace: &str, main: &Options) -> bool {
         let satisfy = Some(Satisfy::All);
         let client_certificate = Some(CertificateMode::Required);
         let mut effective = Options { satisfy, client_certificate, ..Options::default() };

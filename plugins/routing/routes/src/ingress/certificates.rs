@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Certificate, Finding, Metadata, Query, Reason, Result, Translation, distinct, pair};
 
-use super::{Spec, facts::Hosts, parent_wildcard};
+use super::{Spec, facts::NamespaceHosts, parent_wildcard};
 
 /// The number of names that one entry excludes.
 const MAX_EXCLUSIONS: usize = 100;
@@ -34,7 +34,7 @@ pub(crate) struct CrtListEntry {
 
 /// A host without an entry in `spec.tls`, and the namespace and name of the Secret for it.
 #[derive(Serialize)]
-pub(super) struct Borrowed(pub(super) String, pub(super) [String; 2]);
+pub(super) struct BorrowedCertificate(pub(super) String, pub(super) [String; 2]);
 
 /// A value of the collection `ingress-ca-hosts`.
 #[derive(Deserialize)]
@@ -48,7 +48,7 @@ pub(crate) fn entries(
     translation: &mut Translation,
     CertificateInput { metadata, mut names, subjects, spec, extra_hosts }: CertificateInput,
 ) -> Result<Vec<CrtListEntry>> {
-    let hosts = Hosts::for_namespace(&metadata.namespace);
+    let hosts = NamespaceHosts::for_namespace(&metadata.namespace);
     let covered: Vec<_> = spec
         .iter()
         .flat_map(Spec::hosts)
@@ -97,7 +97,7 @@ pub(crate) fn entries(
 /// Removes the names for which only the default certificate is valid, as ingress-nginx does.
 fn leave_to_default(
     translation: &mut Translation,
-    hosts: &Hosts<'_>,
+    hosts: &NamespaceHosts<'_>,
     subjects: &[String],
     names: &mut Vec<String>,
 ) -> Result<()> {
@@ -142,7 +142,7 @@ pub(super) fn borrow(
     namespace: &str,
     spec: &Spec,
     hosts: &[String],
-) -> Result<Vec<Borrowed>> {
+) -> Result<Vec<BorrowedCertificate>> {
     let mut borrowed = Vec::new();
     let lacking: Vec<_> = hosts.iter().filter(|host| secret_for(spec, host).is_none()).collect();
     if lacking.is_empty() {
@@ -155,7 +155,7 @@ pub(super) fn borrow(
     for host in lacking {
         let source = others.iter().find_map(|other| secret_for(other, host)).map(|name| (namespace, name)).or(default);
         if let Some((namespace, name)) = source.filter(|secret| exists(translation, *secret)) {
-            borrowed.push(Borrowed(host.clone(), pair(namespace, name)));
+            borrowed.push(BorrowedCertificate(host.clone(), pair(namespace, name)));
         } else {
             let message =
                 format!("host {host} cannot request client certificates, because it has no server certificate");

@@ -11,17 +11,17 @@ use serde::{Deserialize, Serialize};
 use translation::{Metadata, Result, Translation};
 
 use self::{
-    admission::{Admitted, Annotations},
-    routes::{Part, Router, UsedBackend},
+    admission::{AppliedAnnotations, IngressAnnotations},
+    routes::{Part, RouteBuilder, UsedBackend},
     tls::Certificate,
 };
 use super::{
     Spec,
-    facts::{HostFacts, Hosts},
-    guards::{Closer, Condition, closed_routes},
+    facts::{HostFacts, NamespaceHosts},
+    guards::{CloseCondition, IngressPathCloser, closed_routes},
     plan, sharing,
 };
-use crate::{backends::rules::Rules, entries::Encoder, is_default, options::OptionMap};
+use crate::{backends::rules::BackendRules, entries::Encoder, is_default, options::OptionMap};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -32,7 +32,7 @@ pub(crate) struct DeclarationInput {
     /// The facts about the host of each rule. `None` without the library `annotations`.
     facts: Option<Vec<HostFacts>>,
     /// `None` if no annotation, default, policy or fact concerns the Ingress.
-    annotations: Option<Annotations>,
+    annotations: Option<IngressAnnotations>,
     normalize_paths: bool,
     untrusted_tenants: bool,
     tls_passthrough: bool,
@@ -44,7 +44,7 @@ pub(crate) struct DeclarationInput {
 pub(crate) struct Declarations {
     /// The rules that all backends have. If they cannot be printed, the whole Ingress fails.
     #[serde(skip_serializing_if = "is_default")]
-    rules: Rules,
+    rules: BackendRules,
     backends: Vec<UsedBackend>,
     parts: Vec<Part>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -62,45 +62,45 @@ pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) 
     let DeclarationInput { ref metadata, normalize_paths, untrusted_tenants, tls_passthrough, .. } = input;
     let spec = &input.spec.unwrap_or_default();
     let has_facts = input.facts.is_some();
-    let hosts = &Hosts::new(&metadata.namespace, spec, input.facts.unwrap_or_default());
+    let hosts = &NamespaceHosts::new(&metadata.namespace, spec, input.facts.unwrap_or_default());
     let mut given = input.annotations;
     let [annotations, default_annotations]: &[OptionMap; 2] =
-        &given.as_mut().map(Annotations::take_texts).unwrap_or_default();
-    let closer = Closer { spec, hosts, annotations, default_annotations, has_facts, normalize_paths };
-    let mut admitted = match given {
-        Some(given) => given.admit(
+        &given.as_mut().map(IngressAnnotations::take_texts).unwrap_or_default();
+    let path_closer = IngressPathCloser { spec, hosts, annotations, default_annotations, has_facts, normalize_paths };
+    let mut applied = match given {
+        Some(given) => given.apply(
             translation,
-            &closer,
-            admission::Allowed { passthrough: tls_passthrough, directives: !untrusted_tenants },
+            &path_closer,
+            admission::AllowedFeatures { passthrough: tls_passthrough, directives: !untrusted_tenants },
         )?,
-        None => Admitted::default(),
+        None => AppliedAnnotations::default(),
     };
     let own =
-        input.needs_outline.then(|| admitted.context.as_mut().map(plan::Context::keep_options).unwrap_or_default());
-    let mut plan = plan::build(translation, metadata, spec, hosts, admitted.context.take(), !untrusted_tenants)?;
+        input.needs_outline.then(|| applied.context.as_mut().map(plan::PlanContext::keep_options).unwrap_or_default());
+    let mut plan = plan::build(translation, metadata, spec, hosts, applied.context.take(), !untrusted_tenants)?;
     translation.wait()?;
-    if admitted.is_closed && plan.annotated.is_none() {
-        closer.close(translation, Condition::Now)?;
+    if applied.is_closed && plan.annotated.is_none() {
+        path_closer.close(translation, CloseCondition::Now)?;
         translation.warn(&closed_routes());
     }
-    let certificates = tls::certificates(&closer, &admitted, plan.annotated.as_ref());
-    let outline = own.map(|own| outline::build(translation, &plan, &admitted, &own, &certificates)).transpose()?;
+    let certificates = tls::certificates(&path_closer, &applied, plan.annotated.as_ref());
+    let outline = own.map(|own| outline::build(translation, &plan, &applied, &own, &certificates)).transpose()?;
     let extra_hosts =
         plan.annotated.as_mut().map(|annotated| std::mem::take(&mut annotated.extra_hosts)).unwrap_or_default();
-    let is_compared = !untrusted_tenants && !admitted.is_canary;
+    let is_compared = !untrusted_tenants && !applied.is_canary;
     let host_keys = if is_compared { sharing::host_keys(spec, extra_hosts.keys()) } else { Vec::new() };
     for host in extra_hosts.keys().filter(|_| is_compared) {
         translation.emit_typed("_ingress-extra-hosts", [&metadata.namespace, &metadata.name], host);
     }
-    let mut router = Router::new(metadata, &admitted, Encoder::for_ingress(normalize_paths));
-    router.add_plan(translation, plan)?;
-    if let Some(backend) = &admitted.passthrough {
+    let mut builder = RouteBuilder::new(metadata, &applied, Encoder::for_ingress(normalize_paths));
+    builder.add_plan(translation, plan)?;
+    if let Some(backend) = &applied.passthrough {
         tls::report_unused(translation, spec, annotations);
-        router.add_passthrough(spec, backend);
-    } else if tls_passthrough && !admitted.is_canary {
+        builder.add_passthrough(spec, backend);
+    } else if tls_passthrough && !applied.is_canary {
         tls::claim_connections(translation, spec);
     }
-    let rules = Rules::for_backend(&admitted.backend, admitted.haproxy);
-    let Router { backends, parts, .. } = router;
+    let rules = BackendRules::for_backend(&applied.backend, applied.haproxy);
+    let RouteBuilder { backends, parts, .. } = builder;
     Ok(Declarations { rules, backends, parts, certificates, extra_hosts, host_keys, outline })
 }

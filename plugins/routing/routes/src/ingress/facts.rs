@@ -7,26 +7,26 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Metadata, Query, Result, Translation};
 
-use super::{Spec, canary::Offer, parent_wildcard, references::References};
+use super::{Spec, canary::CanaryPath, parent_wildcard, references::References};
 use crate::options::Options;
 
 /// A value of the collection `ingress-hosts`.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Fact {
+pub(super) enum HostFact {
     /// Another name of the host.
     Alias(String),
     /// The Secret that verifies its clients.
     Ca(String),
-    Canary(Box<Offer>),
+    Canary(Box<CanaryPath>),
 }
 
 /// The facts about one host, the oldest first.
 #[derive(Clone, Default, Deserialize)]
-pub(crate) struct HostFacts(Vec<Fact>);
+pub(crate) struct HostFacts(Vec<HostFact>);
 
 /// The hosts of one namespace.
-pub(crate) struct Hosts<'a> {
+pub(crate) struct NamespaceHosts<'a> {
     pub(super) namespace: &'a str,
     /// The facts that the template has passed with the input.
     known: BTreeMap<&'a str, HostFacts>,
@@ -49,7 +49,7 @@ pub(super) fn publish(
     }
     if let Some(first) = hosts.first() {
         for alias in aliases {
-            Fact::Alias(alias.clone()).emit(translation, namespace, first);
+            HostFact::Alias(alias.clone()).emit(translation, namespace, first);
         }
     }
     let Some(secret) = options.client_ca() else { return Ok(()) };
@@ -57,7 +57,7 @@ pub(super) fn publish(
         return Ok(());
     }
     for host in hosts.iter().chain(aliases) {
-        Fact::Ca(secret.to_owned()).emit(translation, namespace, host);
+        HostFact::Ca(secret.to_owned()).emit(translation, namespace, host);
         if text::is_lower_word(host, 1..=253, ".-") && !host.starts_with(['.', '-']) {
             let owner = json!({ "host": host, "namespace": namespace, "created": metadata.created() });
             translation.emit("ingress-ca-hosts", json!([parent_wildcard(host)]), owner);
@@ -66,9 +66,9 @@ pub(super) fn publish(
     Ok(())
 }
 
-// === impl Fact ===
+// === impl HostFact ===
 
-impl Fact {
+impl HostFact {
     pub(super) fn emit(&self, translation: &mut Translation, namespace: &str, host: &str) {
         translation.emit("ingress-hosts", json!([namespace, host]), json!(self));
     }
@@ -79,31 +79,34 @@ impl Fact {
 impl HostFacts {
     /// Returns whether even a plain Ingress needs a policy on the host.
     fn need_policy(&self) -> bool {
-        self.0.iter().any(|fact| !matches!(fact, Fact::Alias(_)))
+        self.0.iter().any(|fact| !matches!(fact, HostFact::Alias(_)))
     }
 
     pub(super) fn aliases(&self) -> BTreeSet<String> {
-        self.0.iter().filter_map(|fact| if let Fact::Alias(name) = fact { Some(name.clone()) } else { None }).collect()
+        self.0
+            .iter()
+            .filter_map(|fact| if let HostFact::Alias(name) = fact { Some(name.clone()) } else { None })
+            .collect()
     }
 
     pub(super) fn client_ca(&self) -> Option<&str> {
-        self.0.iter().find_map(|fact| if let Fact::Ca(secret) = fact { Some(&**secret) } else { None })
+        self.0.iter().find_map(|fact| if let HostFact::Ca(secret) = fact { Some(&**secret) } else { None })
     }
 
-    pub(super) fn canary(&self, path: &str) -> Option<&Offer> {
+    pub(super) fn canary(&self, path: &str) -> Option<&CanaryPath> {
         self.0.iter().find_map(|fact| match fact {
-            Fact::Canary(offer) if offer.path == path => Some(&**offer),
+            HostFact::Canary(canary_path) if canary_path.path == path => Some(&**canary_path),
             _ => None,
         })
     }
 }
 
-// === impl Hosts ===
+// === impl NamespaceHosts ===
 
-impl<'a> Hosts<'a> {
-    /// Creates the view. `of_rules` has the facts for each rule of `spec`, or nothing.
-    pub(crate) fn new(namespace: &'a str, spec: &'a Spec, of_rules: Vec<HostFacts>) -> Self {
-        Self { namespace, known: spec.hosts().zip(of_rules).collect() }
+impl<'a> NamespaceHosts<'a> {
+    /// Creates the view. `rule_facts` has the facts for each rule of `spec`, or nothing.
+    pub(crate) fn new(namespace: &'a str, spec: &'a Spec, rule_facts: Vec<HostFacts>) -> Self {
+        Self { namespace, known: spec.hosts().zip(rule_facts).collect() }
     }
 
     pub(super) fn for_namespace(namespace: &'a str) -> Self {
@@ -127,18 +130,20 @@ impl<'a> Hosts<'a> {
     }
 
     /// Returns whether no rule of the namespace has the name, and no other namespace owns it.
-    pub(super) fn is_free(&self, translation: &mut Translation, host: &str) -> Result<bool> {
+    pub(super) fn is_available(&self, translation: &mut Translation, host: &str) -> Result<bool> {
         let owner: Option<String> = translation.get(Query::first("ingress-host-owners", json!([host])))?;
         Ok(!self.is_named(translation, host, "rule")? && owner.is_none_or(|owner| owner == self.namespace))
     }
 
-    pub(super) fn free(
+    pub(super) fn filter_available(
         &self,
         translation: &mut Translation,
         names: impl Iterator<Item = String>,
     ) -> Result<Vec<String>> {
         names
-            .filter_map(|name| self.is_free(translation, &name).map(|is_free| is_free.then_some(name)).transpose())
+            .filter_map(|name| {
+                self.is_available(translation, &name).map(|is_available| is_available.then_some(name)).transpose()
+            })
             .collect()
     }
 

@@ -6,7 +6,7 @@ use translation::{Finding, Reason, Result, Translation};
 
 use super::{
     Path, Spec,
-    facts::{HostFacts, Hosts},
+    facts::{HostFacts, NamespaceHosts},
 };
 use crate::{annotations::restricting::suggests_restriction, options::OptionMap};
 
@@ -23,13 +23,13 @@ pub(crate) struct ClosingInput {
     /// The facts about the host of each rule. `None` without the library `annotations`.
     facts: Option<Vec<HostFacts>>,
     normalize_paths: bool,
-    when: Condition,
+    when: CloseCondition,
 }
 
 /// What is needed to close the paths of an Ingress.
-pub(super) struct Closer<'a> {
+pub(super) struct IngressPathCloser<'a> {
     pub(super) spec: &'a Spec,
-    pub(super) hosts: &'a Hosts<'a>,
+    pub(super) hosts: &'a NamespaceHosts<'a>,
     pub(super) annotations: &'a OptionMap,
     pub(super) default_annotations: &'a OptionMap,
     /// Whether the library `annotations` is loaded.
@@ -39,7 +39,7 @@ pub(super) struct Closer<'a> {
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Condition {
+pub(super) enum CloseCondition {
     Now,
     Failed,
     /// The unit fails, and the name of an annotation suggests a restriction.
@@ -60,8 +60,9 @@ pub(crate) fn close(translation: &mut Translation, input: ClosingInput) -> Resul
     let ClosingInput { ref annotations, ref default_annotations, normalize_paths, when, .. } = input;
     let spec = &input.spec.unwrap_or_default();
     let has_facts = input.facts.is_some();
-    let hosts = &Hosts::new(&input.namespace, spec, input.facts.unwrap_or_default());
-    Closer { spec, hosts, annotations, default_annotations, has_facts, normalize_paths }.close(translation, when)
+    let hosts = &NamespaceHosts::new(&input.namespace, spec, input.facts.unwrap_or_default());
+    IngressPathCloser { spec, hosts, annotations, default_annotations, has_facts, normalize_paths }
+        .close(translation, when)
 }
 
 /// Reports a path as closed, and closes everything under its literal start on the given hosts.
@@ -72,7 +73,7 @@ pub(crate) fn close_failed(
 ) -> Result<()> {
     for host in &hosts {
         close_prefix(translation, &namespace, host, &path);
-        check_readings(translation, host);
+        guard_all_spellings(translation, host);
     }
     translation.warn(&closed_routes());
     Ok(())
@@ -90,7 +91,7 @@ pub(super) fn closed_routes() -> Finding {
 }
 
 /// Makes HAProxy apply the guards of a host to every spelling of their paths.
-pub(super) fn check_readings(translation: &mut Translation, host: &str) {
+pub(super) fn guard_all_spellings(translation: &mut Translation, host: &str) {
     translation.guard_entry("decoded-hosts.map", or_any(host), "true");
 }
 
@@ -107,10 +108,10 @@ fn or_any(host: &str) -> &str {
     if host.is_empty() { "*" } else { host }
 }
 
-impl Closer<'_> {
+impl IngressPathCloser<'_> {
     /// Returns whether it has declared anything.
-    pub(super) fn close(&self, translation: &mut Translation, when: Condition) -> Result<bool> {
-        if when == Condition::FailedAndRestricted && !has_restriction(self.annotations, self.default_annotations) {
+    pub(super) fn close(&self, translation: &mut Translation, when: CloseCondition) -> Result<bool> {
+        if when == CloseCondition::FailedAndRestricted && !has_restriction(self.annotations, self.default_annotations) {
             return Ok(false);
         }
         let Self { spec, hosts, has_facts, .. } = *self;
@@ -131,7 +132,7 @@ impl Closer<'_> {
             let mut budget = 0..MAX_PATHS;
             for (host, rule) in &rules {
                 if has_facts {
-                    check_readings(translation, host);
+                    guard_all_spellings(translation, host);
                 }
                 for path in rule.iter().flat_map(|rule| rule.paths()) {
                     if budget.next().is_none() {
@@ -145,7 +146,7 @@ impl Closer<'_> {
                 }
             }
         };
-        if when == Condition::Now {
+        if when == CloseCondition::Now {
             declare(translation);
         } else {
             translation.on_failure(declare);

@@ -25,11 +25,11 @@ pub(super) fn add_edits(target: &mut Target, options: &Options, mut request: Vec
         value.contains('$') || is_host(name) || (value.is_empty() && name.matches('-').count() > 1)
     };
     policy.request = request.extract_if(.., is_dynamic).collect();
-    (filters.request_remove, filters.request_add) = fixed(request, "_");
+    (filters.request_remove, filters.request_add) = to_filter_edits(request, "_");
 
     let dynamic = response.extract_if(.., |[_, value]| value.contains('$'));
     policy.response = dynamic.map(|[name, value]| ["set".to_owned(), name, value]).collect();
-    (filters.response_remove, filters.response_add) = fixed(response, "-");
+    (filters.response_remove, filters.response_add) = to_filter_edits(response, "-");
     findings
 }
 
@@ -43,7 +43,7 @@ fn is_protected([name, value]: &mut Header) -> bool {
 }
 
 /// Removes each name, also with `dash` in place of `-`, and then adds the values.
-fn fixed(mut headers: Vec<Header>, dash: &str) -> (Option<HeaderNames>, Option<Headers>) {
+fn to_filter_edits(mut headers: Vec<Header>, dash: &str) -> (Option<HeaderNames>, Option<Headers>) {
     for [name, _] in &mut headers {
         name.make_ascii_lowercase();
     }

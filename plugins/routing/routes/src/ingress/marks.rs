@@ -17,7 +17,7 @@ const SERVER_OPTIONS: [&str; 4] =
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Mark {
+enum HostMark {
     Regex,
     Tls,
     Server,
@@ -26,7 +26,7 @@ enum Mark {
 
 /// The namespace, the host and the mark of each key for the hosts of an Ingress and their wildcards.
 #[derive(Default, Deserialize)]
-pub(super) struct Marks(Vec<Vec<(String, String, Mark)>>);
+pub(super) struct HostMarks(Vec<Vec<(String, String, HostMark)>>);
 
 /// Emits the marks of an Ingress. `own` has its options without the defaults.
 pub(super) fn publish(
@@ -39,10 +39,10 @@ pub(super) fn publish(
 ) {
     let is_native_regex = annotations.contains_key("haptic.rs/use-regex");
     let marks = [
-        (Mark::Tls, spec.has_tls(), &[][..]),
-        (Mark::Regex, is_on(options.like_nginx) && is_on(options.use_regex) && !is_native_regex, &[]),
-        (Mark::Server, own.server_block.is_some(), &SERVER_OPTIONS),
-        (Mark::AppRoot, is_on(options.like_nginx) && own.app_root.is_some(), &["app-root"]),
+        (HostMark::Tls, spec.has_tls(), &[][..]),
+        (HostMark::Regex, is_on(options.like_nginx) && is_on(options.use_regex) && !is_native_regex, &[]),
+        (HostMark::Server, own.server_block.is_some(), &SERVER_OPTIONS),
+        (HostMark::AppRoot, is_on(options.like_nginx) && own.app_root.is_some(), &["app-root"]),
     ];
     for (mark, _, names) in marks.into_iter().filter(|(_, applies, _)| *applies) {
         let shared = options.only(|name| names.contains(&name));
@@ -52,32 +52,32 @@ pub(super) fn publish(
     }
 }
 
-impl Marks {
+impl HostMarks {
     pub(super) fn is_regex(&self, host: &str) -> bool {
-        self.find(host, Mark::Regex).is_some()
+        self.find(host, HostMark::Regex).is_some()
     }
 
     pub(super) fn has_snippet(&self, host: Option<&str>) -> bool {
-        host.is_some_and(|host| self.find(host, Mark::Server).is_some())
+        host.is_some_and(|host| self.find(host, HostMark::Server).is_some())
     }
 
     /// Returns whether an Ingress with a rule for the host or its wildcard has `spec.tls`.
     pub(super) fn has_tls(&self, host: &str) -> bool {
-        self.find(host, Mark::Tls).or_else(|| self.find(&parent_wildcard(host), Mark::Tls)).is_some()
+        self.find(host, HostMark::Tls).or_else(|| self.find(&parent_wildcard(host), HostMark::Tls)).is_some()
     }
 
     /// Returns the options with the host's server snippet and `app-root`, or `None` if the host has neither.
     pub(super) fn apply(&self, translation: &mut Translation, host: &str, own: &Options) -> Result<Option<Options>> {
         let mut shared = Vec::new();
-        for key in [Mark::Server, Mark::AppRoot].into_iter().filter_map(|mark| self.find(host, mark)) {
+        for key in [HostMark::Server, HostMark::AppRoot].into_iter().filter_map(|mark| self.find(host, mark)) {
             shared.push(translation.get::<Options>(Query::first(COLLECTION, json!(key)))?);
         }
         if shared.iter().all(Options::is_empty) {
             return Ok(None);
         }
         let mut options = own.clone();
-        for of_mark in shared {
-            options.overlay(of_mark);
+        for mark_options in shared {
+            options.overlay(mark_options);
         }
         if own.app_root.is_some() && own.app_root != options.app_root {
             let message = format!("app-root has no effect on host {host}, because another Ingress sets it");
@@ -96,7 +96,7 @@ impl Marks {
         Ok(Some(options))
     }
 
-    fn find(&self, host: &str, mark: Mark) -> Option<&(String, String, Mark)> {
+    fn find(&self, host: &str, mark: HostMark) -> Option<&(String, String, HostMark)> {
         self.0.iter().flatten().find(|key| key.1 == host && key.2 == mark)
     }
 }

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use translation::{Finding, Metadata, Query, Reason, Result, Translation, non_empty};
 
-use super::{Spec, Tls, parent_wildcard, redirects::counterpart};
+use super::{Spec, Tls, parent_wildcard, redirects::www_counterpart};
 use crate::options::{OptionMap, Options, is_on};
 
 #[derive(Deserialize)]
@@ -40,7 +40,7 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
     let hosts = spec.served_hosts();
     let mut redirected = options.redirect_from.unwrap_or_default();
     redirected.extend(
-        hosts.iter().filter(|host| is_on(options.www_redirect) && !host.is_empty()).map(|host| counterpart(host)),
+        hosts.iter().filter(|host| is_on(options.www_redirect) && !host.is_empty()).map(|host| www_counterpart(host)),
     );
     let serves_whole_hosts = !spec.default_backend.is_null() || is_on(options.like_nginx);
     let with_tls = spec.tls.iter().flatten().flat_map(Tls::hosts).map(str::to_owned).collect();
@@ -57,7 +57,7 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
 }
 
 /// Decides a name. The oldest claim of it or of a wildcard that covers it wins.
-pub(crate) fn decide(translation: &mut Translation, host: String) -> Result<()> {
+pub(crate) fn decide_owner(translation: &mut Translation, host: String) -> Result<()> {
     let wildcard = if host.is_empty() || host.starts_with('.') { host.clone() } else { parent_wildcard(&host) };
     let wider: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([wildcard])))?;
     let widest: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([""])))?;
@@ -93,7 +93,7 @@ fn domain_claims(translation: &mut Translation, host: &str) -> Result<Vec<Claim>
 }
 
 /// Returns the spec with the rules and certificates for the hosts that the namespace owns.
-pub(crate) fn restrict(
+pub(crate) fn remove_foreign_hosts(
     translation: &mut Translation,
     SpecInput { metadata, mut spec }: SpecInput,
 ) -> Result<OptionMap> {
@@ -117,9 +117,9 @@ pub(crate) fn restrict(
     let rules: Vec<_> = list(spec.get("rules")).into_iter().filter(|rule| is_own(&rule["host"])).collect();
     let mut certificates = Vec::new();
     for (index, mut tls) in list(spec.get("tls")).into_iter().enumerate() {
-        let of_rules =
+        let rule_hosts =
             || rules.iter().map(|rule| rule["host"].clone()).filter(|host| !host.is_null() && host != "").collect();
-        let mut names = non_empty(list(tls.get("hosts"))).unwrap_or_else(of_rules);
+        let mut names = non_empty(list(tls.get("hosts"))).unwrap_or_else(rule_hosts);
         names.retain(is_own);
         if !names.is_empty() && tls.is_object() {
             tls["hosts"] = names.into();

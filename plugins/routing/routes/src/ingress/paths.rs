@@ -6,7 +6,7 @@ use route_model::{Match, PathType, pattern, text};
 use serde_json::Value;
 use translation::{Finding, Reason};
 
-use super::{Path, Spec, marks::Marks};
+use super::{Path, Spec, marks::HostMarks};
 use crate::options::{IgnoreCase, Options, is_on};
 
 pub(super) struct IngressPath<'a> {
@@ -29,7 +29,7 @@ pub(super) struct IngressPath<'a> {
 }
 
 /// Lists the paths, and then the default backend for each host. A plain Ingress has no options.
-pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &Marks) -> Vec<IngressPath<'a>> {
+pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMarks) -> Vec<IngressPath<'a>> {
     let is_valid = |host: &str| host.is_empty() || text::is_host(host);
     let mut paths = Vec::new();
     let mut claims = BTreeSet::new();

@@ -12,28 +12,28 @@ use translation::{Finding, Metadata, Result, Translation};
 
 use super::{
     ServiceRef, Spec,
-    backend::Variant,
+    backend::BackendVariant,
     canary,
-    certificates::Borrowed,
-    facts::Hosts,
-    marks::Marks,
+    certificates::BorrowedCertificate,
+    facts::NamespaceHosts,
+    marks::HostMarks,
     paths::{self, IngressPath},
-    summary::Summary,
+    summary::IngressSummary,
     target::TargetSettings,
 };
 use crate::options::{OptionMap, Options};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Context {
-    pub(super) summary: Option<Summary>,
+pub(crate) struct PlanContext {
+    pub(super) summary: Option<IngressSummary>,
     /// The results of the basic annotations. In the second edition, they may come from overrides.
     pub(super) is_closed: bool,
     pub(super) balance: String,
     pub(super) policy: OptionMap,
     pub(super) settings: TargetSettings,
     #[serde(default)]
-    pub(super) marks: Marks,
+    pub(super) marks: HostMarks,
     /// Whether each [`PathTarget`] gets its options.
     #[serde(skip)]
     pub(super) keeps_options: bool,
@@ -43,19 +43,19 @@ pub(crate) struct Context {
 pub(crate) struct Plan {
     pub(super) paths: Vec<PlannedPath>,
     /// `None` for a plain Ingress.
-    pub(crate) annotated: Option<Annotated>,
+    pub(crate) annotated: Option<AnnotatedPlan>,
 }
 
 /// What the paths of an Ingress with options refer to, and its other routes.
 #[derive(Default, Serialize)]
-pub(crate) struct Annotated {
+pub(crate) struct AnnotatedPlan {
     pub(super) targets: Vec<Target>,
-    pub(super) variants: Vec<Variant>,
+    pub(super) variants: Vec<BackendVariant>,
     /// The complete arguments of `declare_route`.
     pub(super) routes: Vec<Value>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.
     pub(crate) extra_hosts: BTreeMap<String, String>,
-    pub(super) borrowed_certificates: Vec<Borrowed>,
+    pub(super) borrowed_certificates: Vec<BorrowedCertificate>,
 }
 
 /// A path as the Ingress has it, with its route.
@@ -91,9 +91,9 @@ pub(super) struct PartialRoute {
 
 #[derive(Default, Serialize)]
 pub(super) struct PathTarget {
-    /// The position in [`Annotated::targets`], or `None` if the path is closed.
+    /// The position in [`AnnotatedPlan::targets`], or `None` if the path is closed.
     pub(super) index: Option<usize>,
-    /// The position in [`Annotated::variants`], or `None` for a plain backend.
+    /// The position in [`AnnotatedPlan::variants`], or `None` for a plain backend.
     pub(super) variant: Option<usize>,
     /// The Service and the variant of the canary.
     pub(super) canary: Option<(ServiceRef, Option<usize>)>,
@@ -109,25 +109,25 @@ pub(crate) fn build(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &Spec,
-    hosts: &Hosts<'_>,
-    context: Option<Context>,
+    hosts: &NamespaceHosts<'_>,
+    context: Option<PlanContext>,
     shares_hosts: bool,
 ) -> Result<Plan> {
     Ok(match context.filter(|context| context.has_options(hosts)) {
-        Some(Context { summary: Some(summary), .. }) if summary.is_canary() => {
+        Some(PlanContext { summary: Some(summary), .. }) if summary.is_canary() => {
             canary::report(translation, metadata, spec, hosts, &summary)?;
-            Plan { paths: Vec::new(), annotated: Some(Annotated::default()) }
+            Plan { paths: Vec::new(), annotated: Some(AnnotatedPlan::default()) }
         }
         Some(context) => annotated::translate(translation, metadata, spec, hosts, context, shares_hosts)?,
         None => {
-            let paths = paths::list(spec, None, &Marks::default());
+            let paths = paths::list(spec, None, &HostMarks::default());
             let paths = paths.into_iter().map(|path| PlannedPath::new(translation, path));
             Plan { paths: paths.collect(), annotated: None }
         }
     })
 }
 
-impl Context {
+impl PlanContext {
     /// Makes the plan keep the options of each path, and returns those of the Ingress.
     pub(super) fn keep_options(&mut self) -> Options {
         self.keeps_options = true;
@@ -137,12 +137,12 @@ impl Context {
             .unwrap_or_default()
     }
 
-    pub(crate) fn is_canary(&self, hosts: &Hosts<'_>) -> bool {
-        self.has_options(hosts) && self.summary.as_ref().is_some_and(Summary::is_canary)
+    pub(crate) fn is_canary(&self, hosts: &NamespaceHosts<'_>) -> bool {
+        self.has_options(hosts) && self.summary.as_ref().is_some_and(IngressSummary::is_canary)
     }
 
-    fn has_options(&self, hosts: &Hosts<'_>) -> bool {
-        let needs_options = |summary: &Summary| summary.options.is_some() || summary.closed;
+    fn has_options(&self, hosts: &NamespaceHosts<'_>) -> bool {
+        let needs_options = |summary: &IngressSummary| summary.options.is_some() || summary.closed;
         !self.policy.contains_key("passthrough")
             && (self.summary.as_ref().is_some_and(needs_options) || hosts.any_needs_policy())
     }

@@ -14,14 +14,14 @@ pub(super) struct Redirects {
 pub(super) fn list(hosts: &[String], options: &Options) -> Redirects {
     let target =
         |rule| Target { policy: Policy { rules: vec![rule], ..Policy::default() }, ..Target::new("haptic-default") };
-    let www = hosts.iter().filter(|_| is_on(options.www_redirect)).map(|host| (counterpart(host), host));
+    let www = hosts.iter().filter(|_| is_on(options.www_redirect)).map(|host| (www_counterpart(host), host));
     let first = hosts.iter().find(|host| !host.is_empty());
     let listed = options.redirect_from.iter().flatten().filter_map(|source| Some((source.clone(), first?)));
     let mut redirects = Redirects { hosts: Vec::new(), root: options.app_root.as_deref().map(from_root).map(target) };
     // ingress-nginx has one setting for this redirect and that to HTTPS.
-    let of_nginx =
+    let nginx_status =
         options.https_redirect_code.filter(|_| is_on(options.like_nginx)).and_then(|code| code.try_into().ok());
-    let status = options.redirect_from_code.or(of_nginx).unwrap_or(308);
+    let status = options.redirect_from_code.or(nginx_status).unwrap_or(308);
     for (source, host) in www.chain(listed) {
         if text::is_host(&source) && text::is_host(host) && !host.starts_with('*') && !hosts.contains(&source) {
             let text = format!("$scheme://{host}$request_uri");
@@ -32,7 +32,7 @@ pub(super) fn list(hosts: &[String], options: &Options) -> Redirects {
 }
 
 /// Returns the name with `www.` added or removed.
-pub(super) fn counterpart(host: &str) -> String {
+pub(super) fn www_counterpart(host: &str) -> String {
     host.strip_prefix("www.").map_or_else(|| format!("www.{host}"), str::to_owned)
 }
 

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Authority, Finding, Query, Reason, Result, Revocations, Translation, to_text};
 
-use super::{api_keys, facts::Hosts, passwords, url};
+use super::{api_keys, facts::NamespaceHosts, passwords, url};
 use crate::{
-    checks::Declared,
+    checks::DeclaredCheck,
     options::{CertificateMode, OptionMap, Options, UserFormat, is_on},
 };
 
@@ -23,7 +23,7 @@ pub(crate) struct References<'a> {
 /// What the references in some options lead to.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Resolved {
+pub(crate) struct ResolvedReferences {
     /// Whether a restriction cannot be enforced.
     pub(crate) is_closed: bool,
     pub(crate) auth: Option<Destination>,
@@ -32,12 +32,12 @@ pub(crate) struct Resolved {
     /// The backend's directives, if the operator allows them.
     pub(crate) directives: Option<String>,
     /// The object's own checks, in their order.
-    pub(crate) checks: Vec<Declared>,
+    pub(crate) checks: Vec<DeclaredCheck>,
 }
 
 /// An option and its value. It may refer to any namespace if it is the operator's default.
 #[derive(Clone, Copy)]
-struct Source<'a>(&'a str, &'a str);
+struct ReferringOption<'a>(&'a str, &'a str);
 
 impl References<'_> {
     pub(crate) fn resolve(
@@ -45,7 +45,7 @@ impl References<'_> {
         translation: &mut Translation,
         options: &Options,
         hosts: &[String],
-    ) -> Result<Resolved> {
+    ) -> Result<ResolvedReferences> {
         let mut resolved = self.resolve_access(translation, options, hosts)?;
         if let Some(auth) = resolved.auth.as_ref().filter(|_| is_on(options.like_nginx)) {
             let default = translation.value(Query::first("annotation-defaults", json!([])).field(&["auth-url"]));
@@ -53,7 +53,8 @@ impl References<'_> {
             url::mark_auth_endpoint(translation, if is_operators { "" } else { self.namespace }, auth, hosts);
         }
         if let Some(service) = &options.fallback_service {
-            resolved.fallback = self.share_service(translation, Source("fallback-service", service), "http")?;
+            resolved.fallback =
+                self.share_service(translation, ReferringOption("fallback-service", service), "http")?;
         } else if options.error_statuses.as_ref().is_some_and(|statuses| !statuses.is_empty()) {
             let message = "the backend's errors are not replaced, because no Service has the error pages";
             let hint = "set haptic.rs/fallback-service or a default backend, on the Ingress or in the setting \
@@ -61,7 +62,7 @@ impl References<'_> {
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, hint));
         }
         if let Some(url) = &options.mirror_url {
-            resolved.mirror = self.locate(translation, Source("mirror-url", url), hosts)?;
+            resolved.mirror = self.locate(translation, ReferringOption("mirror-url", url), hosts)?;
         }
         Ok(resolved)
     }
@@ -72,17 +73,18 @@ impl References<'_> {
         translation: &mut Translation,
         options: &Options,
         hosts: &[String],
-    ) -> Result<Resolved> {
+    ) -> Result<ResolvedReferences> {
         let closes =
             |translation: &mut Translation| translation.value(Query::setting("unenforced_access_control")) != "serve";
-        let mut resolved = Resolved::default();
+        let mut resolved = ResolvedReferences::default();
         let secrets = [
             ("backend-ca-secret", &options.backend_ca_secret),
             ("backend-client-secret", &options.backend_client_secret),
         ];
         for (option, secret) in secrets {
             if let Some(secret) = secret.as_ref().filter(|secret| secret.contains('/')) {
-                resolved.is_closed |= !self.is_permitted(translation, "Secret", secret, Source(option, secret))?;
+                resolved.is_closed |=
+                    !self.is_permitted(translation, "Secret", secret, ReferringOption(option, secret))?;
             }
         }
         if let Some(text) = options.backend_directives.as_ref().filter(|text| !text.is_empty()) {
@@ -116,7 +118,7 @@ impl References<'_> {
 
     /// Returns whether a check may read a Secret. Naming the Secret of a default does not permit that.
     pub(crate) fn may_read(self, translation: &mut Translation, option: &str, secret: &str) -> Result<bool> {
-        self.is_permitted(translation, "Secret", secret, Source(option, ""))
+        self.is_permitted(translation, "Secret", secret, ReferringOption(option, ""))
     }
 
     /// Returns whether an option with this value may read the ConfigMap `NAMESPACE/NAME`.
@@ -127,12 +129,12 @@ impl References<'_> {
         config_map: &str,
         value: &str,
     ) -> Result<bool> {
-        self.is_permitted(translation, "ConfigMap", config_map, Source(option, value))
+        self.is_permitted(translation, "ConfigMap", config_map, ReferringOption(option, value))
     }
 
     /// Returns whether a Secret can verify client certificates.
     pub(crate) fn has_client_ca(self, translation: &mut Translation, secret: &str) -> Result<bool> {
-        if !self.is_permitted(translation, "Secret", secret, Source("client-ca-secret", secret))? {
+        if !self.is_permitted(translation, "Secret", secret, ReferringOption("client-ca-secret", secret))? {
             return Ok(false);
         }
         let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
@@ -164,7 +166,7 @@ impl References<'_> {
         let mut verifies = true;
         let hint = "use one CA for each host";
         for host in hosts {
-            let facts = Hosts::for_namespace(self.namespace).facts(translation, host)?;
+            let facts = NamespaceHosts::for_namespace(self.namespace).facts(translation, host)?;
             translation.warn(&match facts.client_ca() {
                 Some(used) if used == secret => continue,
                 Some(used) => Finding::error(
@@ -181,7 +183,7 @@ impl References<'_> {
 
     /// Returns whether anybody can log in.
     fn declare_users(self, translation: &mut Translation, secret: &str, format: UserFormat) -> Result<bool> {
-        let data = self.read_secret(translation, Source("basic-auth-secret", secret), format)?;
+        let data = self.read_secret(translation, ReferringOption("basic-auth-secret", secret), format)?;
         let namespace = secret.split_once('/').map_or(self.namespace, |(namespace, _)| namespace);
         Ok(data.is_some_and(|data| passwords::declare(translation, namespace, secret, format, &data)))
     }
@@ -190,7 +192,7 @@ impl References<'_> {
     fn declare_api_keys(self, translation: &mut Translation, secret: &str) -> Result<bool> {
         // An older script would ignore the field.
         let is_unsupported = translation.is_overridden("", r"function\scheck_api_key")?;
-        let data = self.read_secret(translation, Source("api-key-secret", secret), UserFormat::Map)?;
+        let data = self.read_secret(translation, ReferringOption("api-key-secret", secret), UserFormat::Map)?;
         if is_unsupported {
             let message = "the loaded route-access.lua does not support API keys";
             translation.warn(&Finding::warning(Reason::UnresolvedReference, message, "update the override"));
@@ -203,7 +205,7 @@ impl References<'_> {
     fn read_secret(
         self,
         translation: &mut Translation,
-        source: Source<'_>,
+        source: ReferringOption<'_>,
         format: UserFormat,
     ) -> Result<Option<BTreeMap<String, String>>> {
         let secret = source.1;
@@ -237,11 +239,11 @@ impl References<'_> {
         service: Option<&str>,
         hosts: &[String],
     ) -> Result<Option<Destination>> {
-        let Some(service) = service else { return self.locate(translation, Source("auth-url", url), hosts) };
+        let Some(service) = service else { return self.locate(translation, ReferringOption("auth-url", url), hosts) };
         let protocol = if url.starts_with("https") { "https" } else { "http" };
         let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
         let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        let backend = self.share_service(translation, Source("auth-service", service), protocol)?;
+        let backend = self.share_service(translation, ReferringOption("auth-service", service), protocol)?;
         Ok(backend.map(|backend| Destination {
             backend,
             host: host.to_owned(),
@@ -254,7 +256,7 @@ impl References<'_> {
     fn locate(
         self,
         translation: &mut Translation,
-        source: Source<'_>,
+        source: ReferringOption<'_>,
         hosts: &[String],
     ) -> Result<Option<Destination>> {
         let domain: String = translation.get(Query::setting("external_names").field(&["cluster_domain"]))?;
@@ -285,7 +287,7 @@ impl References<'_> {
     fn share_service(
         self,
         translation: &mut Translation,
-        source: Source<'_>,
+        source: ReferringOption<'_>,
         protocol: &str,
     ) -> Result<Option<String>> {
         let (name, port) = source.1.split_once(':').unwrap_or((source.1, ""));
@@ -298,7 +300,7 @@ impl References<'_> {
         translation: &mut Translation,
         kind: &str,
         reference: &str,
-        Source(option, value): Source<'_>,
+        ReferringOption(option, value): ReferringOption<'_>,
     ) -> Result<bool> {
         let owner = reference.split('/').next().unwrap_or_default();
         if owner == self.namespace {

@@ -41,7 +41,7 @@ pub(super) fn host_keys<'a>(spec: &'a Spec, extra_hosts: impl Iterator<Item = &'
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn offer(
+pub(crate) fn publish_shared_paths(
     translation: &mut Translation,
     SharingInput { metadata, spec, extra_hosts }: SharingInput,
 ) -> Result<()> {

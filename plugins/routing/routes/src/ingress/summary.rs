@@ -40,7 +40,7 @@ pub(crate) struct SummaryInput {
 /// A value of the collection `ingress-options`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Summary {
+pub(crate) struct IngressSummary {
     /// The options with all defaults. `None` for a plain Ingress.
     pub(super) options: Option<Options>,
     /// The options of a plain Ingress, which it needs if its host has a canary or a client CA, and those of a canary.
@@ -87,7 +87,7 @@ pub(super) struct BasicSummary {
     pub(super) policy: OptionMap,
 }
 
-pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result<Summary> {
+pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result<IngressSummary> {
     let SummaryInput { metadata, annotations: all, tables, settings, .. } = input;
     let mut own = all.clone();
     own.retain(|key, _| !input.claimed.contains(key));
@@ -95,9 +95,10 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
     reader.spec = input.spec.unwrap_or_default();
     reader.defaults = input.defaults;
     let services = service_annotations(translation, &reader)?;
-    let annotations::Summary { options, own, protected, closed, handled, protection } =
+    let annotations::OptionSummary { options, own, protected, closed, handled, protection } =
         annotations::read(translation, &mut reader)?.summary;
-    let mut summary = Summary { options, own, protected, closed, handled, protection, ..Summary::default() };
+    let mut summary =
+        IngressSummary { options, own, protected, closed, handled, protection, ..IngressSummary::default() };
     if let Some(options) = summary.options.as_ref().filter(|_| input.publishes && !summary.is_canary()) {
         facts::publish(translation, &metadata, &reader.spec, options)?;
         marks::publish(translation, &metadata, &reader.spec, options, &summary.own, &all);
@@ -138,14 +139,14 @@ fn service_annotations(
     {
         let query = Query::object("services", &[&reader.namespace, &name]).field(&["metadata", "annotations"]);
         let mut annotations: OptionMap = translation.get(query)?;
-        annotations.retain(|key, _| reader.tables.iter().any(|table| table.has_prefix_of(key)));
+        annotations.retain(|key, _| reader.tables.iter().any(|table| table.matches_prefix(key)));
         found.extend((!annotations.is_empty()).then_some((name, annotations)));
     }
     translation.wait()?;
     Ok(found)
 }
 
-impl Summary {
+impl IngressSummary {
     pub(super) fn is_canary(&self) -> bool {
         self.has(|options| options.canary)
     }
@@ -163,8 +164,8 @@ impl Summary {
         if services.is_empty() {
             return Ok(());
         }
-        let of_ingress = reader.annotations.clone();
-        let keys = of_ingress.keys().chain(services.iter().flat_map(|(_, annotations)| annotations.keys()));
+        let ingress_annotations = reader.annotations.clone();
+        let keys = ingress_annotations.keys().chain(services.iter().flat_map(|(_, annotations)| annotations.keys()));
         let names: Vec<_> = keys.filter_map(|key| key.rsplit('/').next()).map(str::to_owned).collect();
         reader.tables = translation.get(Query::tables(&names))?;
         translation.wait()?;
@@ -182,9 +183,9 @@ impl Summary {
                         && reader
                             .tables
                             .iter()
-                            .any(|table| table.service_key_restricts(key).is_some() && table.has_prefix_of(other))
+                            .any(|table| table.service_key_restricts(key).is_some() && table.matches_prefix(other))
                 };
-                of_ingress.keys().filter(is_twin).map(|twin| (twin.clone(), value.clone())).collect::<Vec<_>>()
+                ingress_annotations.keys().filter(is_twin).map(|twin| (twin.clone(), value.clone())).collect::<Vec<_>>()
             });
             own.extend(twins.collect::<Vec<_>>());
             let restricts = own.keys().any(|key| rows(key) == Some(true));
@@ -192,7 +193,7 @@ impl Summary {
             self.protected |= restricts;
             if !self.is_canary() && !self.has(|options| options.tls_passthrough) {
                 reader.origin = Origin::Service { name: name.clone(), keys: own.keys().cloned().collect() };
-                reader.annotations = of_ingress.clone().into_iter().chain(own).collect();
+                reader.annotations = ingress_annotations.clone().into_iter().chain(own).collect();
                 let summary = annotations::read(translation, reader)?.summary;
                 service.options = summary.options.unwrap_or_default();
                 service.closed = summary.closed;

@@ -7,9 +7,9 @@ use route_model::{
 use serde::Deserialize;
 use translation::{Finding, non_empty, pair};
 
-use super::{ServiceRef, access, headers, references::Resolved, variables::PolicyTexts};
+use super::{ServiceRef, access, headers, references::ResolvedReferences, variables::PolicyTexts};
 use crate::{
-    checks::{self, Stage},
+    checks::{self, CheckStage},
     options::{BackendProtocol, HttpsRedirect, Options, Rate, is_on, positive},
 };
 
@@ -26,7 +26,7 @@ const FALLBACK_HEADERS: [(&str, &str); 6] = [
 
 pub(crate) struct TargetInput<'a> {
     pub(crate) options: &'a Options,
-    pub(crate) references: &'a Resolved,
+    pub(crate) references: &'a ResolvedReferences,
     pub(crate) path: Path<'a>,
     /// The Service that error pages are requested for.
     pub(crate) service: Option<&'a ServiceRef>,
@@ -80,7 +80,7 @@ pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Fin
         policy.replace_path = Vec::new();
         policy.fixed_response = None;
         let logins =
-            own_checks.extract_if(.., |check| check.stage == Stage::Login).flat_map(|login| login.check.headers);
+            own_checks.extract_if(.., |check| check.stage == CheckStage::Login).flat_map(|login| login.check.headers);
         let identity = logins.chain(policy.api_key.take().and_then(|key| key.consumer)).map(|name| pair(&name, ""));
         request.extend(copied.clone().chain(identity));
     } else {
@@ -94,7 +94,7 @@ pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Fin
         request.extend(FALLBACK_HEADERS.map(|(name, value)| pair(name, value)));
     }
     let findings = headers::add_edits(&mut target, options, request);
-    target.checks = checks::without_details(&own_checks);
+    target.checks = checks::to_model_checks(&own_checks);
     target.update_shortcut();
     let policy = &mut target.policy;
     if !policy.is_empty() {
@@ -160,9 +160,9 @@ impl TargetInput<'_> {
     }
 
     fn service_variables(&self) -> Vec<[String; 2]> {
-        let of_service =
+        let variables_for =
             |service: &ServiceRef| [pair("service_name", &service.name), pair("service_port", &service.port())];
-        self.service.into_iter().flat_map(of_service).collect()
+        self.service.into_iter().flat_map(variables_for).collect()
     }
 
     fn error_pages(&self) -> Option<ErrorPages> {

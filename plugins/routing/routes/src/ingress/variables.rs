@@ -48,14 +48,14 @@ mod tests {
 
     #[test]
     fn finds_variables_and_groups_in_nested_blocks() {
-        let texts_of = |text: &str| {
+        let collect_texts = |text: &str| {
             let inner = Block { rules: vec![Rule::Return { status: 200, text: text.to_owned() }], ..Block::default() };
             let rule = Rule::If { condition: Default::default(), block: Box::new(inner) };
             PolicyTexts::from_policy(&Policy { rules: vec![rule], ..Policy::default() })
         };
-        assert!(texts_of("from $Service_Name").may_use_variable("service_name"));
-        assert!(!texts_of("from $service_name").may_use_variable("service_port"));
-        assert!(texts_of("/${1}").may_use_group());
-        assert!(!texts_of("/$uri").may_use_group());
+        assert!(collect_texts("from $Service_Name").may_use_variable("service_name"));
+        assert!(!collect_texts("from $service_name").may_use_variable("service_port"));
+        assert!(collect_texts("/${1}").may_use_group());
+        assert!(!collect_texts("/$uri").may_use_group());
     }
 }

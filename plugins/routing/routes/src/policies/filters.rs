@@ -4,7 +4,7 @@ use route_model::{Filters, Header, HeaderNames, Headers, Policy};
 use serde_json::{Value, json};
 use translation::{distinct, non_empty, parse};
 
-use crate::{checks::Declared, options::Options};
+use crate::{checks::DeclaredCheck, options::Options};
 
 /// The headers that `client-address-header` sets.
 const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
@@ -30,11 +30,10 @@ pub(super) fn combine(rule: &Filters, policies: &Filters) -> Result<Filters, Str
     let fields = [policies, rule].map(|filters| json!(filters).as_object().cloned().unwrap_or_default());
     let mut all: Filters = parse(&Value::Object(fields.into_iter().flatten().collect()))?;
     let names = |lists: [&Option<HeaderNames>; 2]| {
-        non_empty(distinct(lists.into_iter().flatten().flat_map(|headers| headers.0.clone()).collect()))
-            .map(HeaderNames)
+        non_empty(distinct(lists.into_iter().flatten().flat_map(|names| names.0.clone()).collect())).map(HeaderNames)
     };
     let headers = |lists: [&Option<Headers>; 2]| {
-        non_empty(lists.into_iter().flatten().flat_map(|names| names.0.clone()).collect()).map(Headers)
+        non_empty(lists.into_iter().flatten().flat_map(|headers| headers.0.clone()).collect()).map(Headers)
     };
     all.request_remove = names([&rule.request_remove, &policies.request_remove]);
     all.request_add = headers([&rule.request_add, &policies.request_add]);
@@ -84,13 +83,13 @@ impl ReservedHeaders {
     }
 
     /// Adds the headers that carry the identity which the checks verify.
-    pub(crate) fn add_checks(&mut self, checks: &[Declared]) {
-        self.0[0].extend(checks.iter().flat_map(|resolved| &resolved.check.headers).map(|name| normalized(name)));
+    pub(crate) fn add_checks(&mut self, checks: &[DeclaredCheck]) {
+        self.0[0].extend(checks.iter().flat_map(|declared| &declared.check.headers).map(|name| normalized(name)));
     }
 
     /// Returns the problem if an inner object's checks or API keys would replace one of these headers.
-    pub(crate) fn find_overwritten(&self, checks: &[Declared], options: &Options) -> Option<String> {
-        let names = checks.iter().flat_map(|resolved| &resolved.check.headers).map(String::as_str);
+    pub(crate) fn find_overwritten(&self, checks: &[DeclaredCheck], options: &Options) -> Option<String> {
+        let names = checks.iter().flat_map(|declared| &declared.check.headers).map(String::as_str);
         let name = names.chain(options.api_key_consumer_header.as_deref()).find(|name| self.has(0, name))?;
         Some(format!("a login would replace the header {name}, which an outer policy decides on; use another header"))
     }

@@ -11,12 +11,12 @@ use translation::{
 
 use super::{
     lists,
-    merge::{CUMULATIVE, Merged, lost_fields},
+    merge::{CUMULATIVE, MergedPolicies, lost_fields},
 };
 use crate::{
-    alternatives::satisfy::{self, Contribution},
+    alternatives::satisfy::{self, AccessContribution},
     annotations::fields::{PREFIX, option_path},
-    checks::{Declared, Family},
+    checks::{CheckFamily, DeclaredCheck},
     options::{OptionMap, Options},
 };
 
@@ -31,7 +31,7 @@ pub(crate) struct IngressPolicyInput {
 }
 
 #[derive(Serialize)]
-pub(crate) struct Applied {
+pub(crate) struct AppliedPolicies {
     /// The annotations without the one that names policies. Wherever that one remains, it counts as access control that
     /// nothing enforces, and closes the routes.
     annotations: OptionMap,
@@ -39,7 +39,7 @@ pub(crate) struct Applied {
     named: Vec<String>,
 }
 
-pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) -> Result<Applied> {
+pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) -> Result<AppliedPolicies> {
     let IngressPolicyInput { namespace, name, mut annotations, reports } = input;
     let claimed = translation.get::<Vec<String>>(Query::hook("handled-annotations"))?;
     let mut findings = Vec::new();
@@ -58,24 +58,25 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
     }
     findings.extend(conflicts(translation, &namespace, &named)?);
     let level = read_level(translation, namespace, &name, &named)?;
-    let Merged { mut reading, invalid, mut contributions, .. } = Merged::from_level(translation, &level)?;
+    let MergedPolicies { mut parsed, invalid, mut contributions, .. } =
+        MergedPolicies::from_level(translation, &level)?;
     if reports && !contributions.is_empty() {
-        contributions.insert(0, Contribution::from_annotations(&annotations));
+        contributions.insert(0, AccessContribution::from_annotations(&annotations));
         satisfy::report_merge(translation, &contributions);
     }
-    lists::expand(translation, &level.namespace, &mut reading.annotations);
+    lists::expand(translation, &level.namespace, &mut parsed.annotations);
     let mut invalid = problem.or(invalid);
-    let replaced: Vec<_> = reading.annotations.keys().filter_map(|key| Family::for_option(key)).collect();
+    let replaced: Vec<_> = parsed.annotations.keys().filter_map(|key| CheckFamily::for_option(key)).collect();
     annotations.retain(|key, _| {
         let is_lost =
-            key.starts_with(PREFIX) && Family::includes(&replaced, key) && !reading.annotations.contains_key(key);
+            key.starts_with(PREFIX) && CheckFamily::includes(&replaced, key) && !parsed.annotations.contains_key(key);
         if is_lost {
             let message = format!("annotation {key} has no effect, because a RoutePolicy configures that check");
             findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "move it to the policy"));
         }
         !is_lost
     });
-    for (key, mut text) in reading.annotations {
+    for (key, mut text) in parsed.annotations {
         if claimed.contains(&key) {
             invalid = Some(format!("another library implements {key}, so a RoutePolicy cannot set it"));
         }
@@ -99,7 +100,7 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
             policies::report_use(translation, policy, [&level.namespace, "Ingress", &name], &[]);
         }
     }
-    Ok(Applied { annotations, closed: invalid.is_some(), named })
+    Ok(AppliedPolicies { annotations, closed: invalid.is_some(), named })
 }
 
 fn parse_names(list: &str) -> Option<Vec<String>> {
@@ -132,10 +133,10 @@ pub(crate) fn checks(
     namespace: &str,
     name: &str,
     named: &[String],
-) -> Result<std::result::Result<Vec<Declared>, String>> {
+) -> Result<std::result::Result<Vec<DeclaredCheck>, String>> {
     let level = read_level(translation, namespace.to_owned(), name, named)?;
-    let Merged { reading, invalid, unresolved, .. } = Merged::from_level(translation, &level)?;
-    Ok(invalid.or(unresolved).map_or(Ok(reading.resolved.checks), Err))
+    let MergedPolicies { parsed, invalid, unresolved, .. } = MergedPolicies::from_level(translation, &level)?;
+    Ok(invalid.or(unresolved).map_or(Ok(parsed.resolved.checks), Err))
 }
 
 /// Returns the policies that target an Ingress, and as the narrower scope those that it names.

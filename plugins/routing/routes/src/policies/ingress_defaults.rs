@@ -32,10 +32,10 @@ fn table_names(translation: &mut Translation) -> Result<Vec<String>> {
 
 /// Lays over each other the controller's defaults, the settings and `default_annotations`, as for an Ingress.
 fn read(translation: &mut Translation, table: &str) -> Result<Options> {
-    let of_controller: OptionMap =
+    let controller_defaults: OptionMap =
         translation.get(Query::setting("annotation_vocabularies").field(&[table, "defaults"]))?;
     let mut options = Options::default();
-    options.set_all(&of_controller)?;
+    options.set_all(&controller_defaults)?;
     if translation.get(Query::setting("https_redirect"))? {
         options.https_redirect = Some(HttpsRedirect::Always);
     }

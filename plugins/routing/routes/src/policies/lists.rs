@@ -4,7 +4,7 @@ use route_model::ListReference;
 use serde_json::json;
 use translation::{Query, Result, Translation, to_text};
 
-use super::Reading;
+use super::ParsedPolicy;
 use crate::{address_lists, annotations::fields::PREFIX, options::OptionMap};
 
 /// The collection of the networks, by namespace and reference.
@@ -12,16 +12,16 @@ const COLLECTION: &str = "_route-policy-lists";
 const OPTIONS: [&str; 2] = ["allow-list", "deny-list"];
 
 /// Stores the long lists, and puts their references into the options and the annotations.
-pub(super) fn store(translation: &mut Translation, namespace: &str, reading: &mut Reading) -> Result<()> {
-    let Some(replaced) = address_lists::store_long(translation, &mut reading.options)? else {
-        reading.is_closed = true;
+pub(super) fn store(translation: &mut Translation, namespace: &str, parsed: &mut ParsedPolicy) -> Result<()> {
+    let Some(replaced) = address_lists::store_long(translation, &mut parsed.options)? else {
+        parsed.is_closed = true;
         return Ok(());
     };
-    let lists = [(replaced.allow_list, &reading.options.allow_list), (replaced.deny_list, &reading.options.deny_list)];
+    let lists = [(replaced.allow_list, &parsed.options.allow_list), (replaced.deny_list, &parsed.options.deny_list)];
     for (option, (networks, stored)) in OPTIONS.into_iter().zip(lists) {
         if let (Some(networks), Some([reference])) = (networks, stored.as_deref()) {
             translation.emit_typed(COLLECTION, [namespace, reference.as_str()], networks.join(","));
-            reading.annotations.insert(format!("{PREFIX}{option}"), json!(reference));
+            parsed.annotations.insert(format!("{PREFIX}{option}"), json!(reference));
         }
     }
     Ok(())

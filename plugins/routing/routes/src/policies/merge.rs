@@ -5,11 +5,11 @@ use translation::{
     policies::{Attached, Level, MAX_POLICIES},
 };
 
-use super::Reading;
+use super::ParsedPolicy;
 use crate::{
-    alternatives::satisfy::Contribution,
+    alternatives::satisfy::AccessContribution,
     annotations::fields::{PREFIX, option_path},
-    checks::Family,
+    checks::CheckFamily,
     options::{HttpsRedirect, Options, extend_list, is_on, option_role, positive},
 };
 
@@ -18,28 +18,28 @@ pub(super) const CUMULATIVE: &str = "deny-list";
 
 /// The policies of one object, as one.
 #[derive(Default)]
-pub(super) struct Merged {
-    pub(super) reading: Reading,
+pub(super) struct MergedPolicies {
+    pub(super) parsed: ParsedPolicy,
     /// Why the routes are closed, if a policy has an invalid restriction.
     pub(super) invalid: Option<String>,
     /// The same for a restriction whose reference has no result.
     pub(super) unresolved: Option<String>,
     /// The access control of each policy. Later ones win.
-    pub(super) contributions: Vec<Contribution>,
+    pub(super) contributions: Vec<AccessContribution>,
 }
 
-// === impl Reading ===
+// === impl ParsedPolicy ===
 
-impl Reading {
+impl ParsedPolicy {
     /// Returns whether the policy's routes must not be served without it.
     pub(super) fn protects(&self) -> bool {
         self.is_closed || self.restricts()
     }
 }
 
-// === impl Merged ===
+// === impl MergedPolicies ===
 
-impl Merged {
+impl MergedPolicies {
     pub(super) fn from_level(translation: &mut Translation, level: &Level) -> Result<Self> {
         let Level { namespace, scopes, misplaced } = level;
         let mut merged = Self::default();
@@ -48,26 +48,28 @@ impl Merged {
             return Ok(merged);
         }
         for Attached { name, section } in misplaced {
-            if Reading::find(translation, namespace, name)?.protects() {
+            if ParsedPolicy::find(translation, namespace, name)?.protects() {
                 let cause = format!("restricts access to the section {section}, which does not exist");
                 merged.invalid = Some(format!("RoutePolicy {namespace}/{name} {cause}; fix its spec.targetRefs"));
             }
         }
         for name in scopes.iter().flat_map(|names| names.iter().rev()) {
-            let reading = Reading::find(translation, namespace, name)?;
+            let parsed = ParsedPolicy::find(translation, namespace, name)?;
             let problem = |cause: &str| format!("RoutePolicy {namespace}/{name} {cause}; see its status");
-            merged.invalid = reading.is_closed.then(|| problem("is invalid")).or(merged.invalid);
+            merged.invalid = parsed.is_closed.then(|| problem("is invalid")).or(merged.invalid);
             merged.unresolved =
-                reading.resolved.is_closed.then(|| problem("has an unusable reference")).or(merged.unresolved);
-            merged.contributions.push(Contribution::new(format!("RoutePolicy {namespace}/{name}"), &reading.options));
-            merged.lay_over(reading);
+                parsed.resolved.is_closed.then(|| problem("has an unusable reference")).or(merged.unresolved);
+            merged
+                .contributions
+                .push(AccessContribution::new(format!("RoutePolicy {namespace}/{name}"), &parsed.options));
+            merged.overlay_policy(parsed);
         }
         Ok(merged)
     }
 
     /// Adds a policy that wins over the earlier ones.
-    fn lay_over(&mut self, mut later: Reading) {
-        let own = &mut self.reading;
+    fn overlay_policy(&mut self, mut later: ParsedPolicy) {
+        let own = &mut self.parsed;
         extend_list(own.options.deny_list.as_ref(), &mut later.options.deny_list);
         if let Some(networks) = own.options.deny_list.as_ref().and(later.options.deny_list.as_ref()) {
             later.annotations.insert(format!("{PREFIX}{CUMULATIVE}"), networks.join(",").into());
@@ -81,9 +83,9 @@ impl Merged {
             later.options.basic_auth_format = None;
             later.annotations.remove(&format);
         }
-        let replaced = Family::from_options(&later.options);
-        own.options.retain(|name| !Family::includes(&replaced, name));
-        own.annotations.retain(|name, _| !Family::includes(&replaced, name));
+        let replaced = CheckFamily::from_options(&later.options);
+        own.options.retain(|name| !CheckFamily::includes(&replaced, name));
+        own.annotations.retain(|name, _| !CheckFamily::includes(&replaced, name));
         own.resolved.checks.retain(|check| !replaced.contains(&check.stage.family()));
         own.resolved.checks.append(&mut later.resolved.checks);
         own.resolved.checks.sort_by_key(|check| check.stage);
@@ -95,15 +97,16 @@ impl Merged {
 
 /// Returns the fields of a policy that have no effect beside a policy that wins over it.
 pub(super) fn lost_fields(options: &Options, winner: &Options) -> Vec<String> {
-    let families = Family::from_options(winner);
+    let families = CheckFamily::from_options(winner);
     let conflicts = options.conflicts(winner);
-    let is_lost =
-        |option: &&String| (conflicts.contains(option) && *option != CUMULATIVE) || Family::includes(&families, option);
+    let is_lost = |option: &&String| {
+        (conflicts.contains(option) && *option != CUMULATIVE) || CheckFamily::includes(&families, option)
+    };
     options.differences(winner).iter().filter(is_lost).map(|option| option_path(option)).collect()
 }
 
 /// Applies the options of a parent's policies, apart from its access control. Returns those that `inner` has lost.
-pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
+pub(super) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<String> {
     let mut defaults = outer.clone();
     defaults.options.retain(|name| option_role(name).is_none());
     let directives = [&outer.resolved.directives, &inner.resolved.directives].map(Option::as_deref);
@@ -149,7 +152,7 @@ fn size_limit(size: Option<u64>) -> u64 {
 }
 
 /// Moves the results of the references that `later` sets.
-fn take_references(earlier: &mut Reading, later: &mut Reading) {
+fn take_references(earlier: &mut ParsedPolicy, later: &mut ParsedPolicy) {
     let to = &mut earlier.resolved;
     let from = &mut later.resolved;
     let options = &later.options;

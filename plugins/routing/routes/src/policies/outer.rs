@@ -7,7 +7,7 @@ use translation::{Query, Result, Translation, pair};
 use crate::{
     ingress::{
         access,
-        references::Resolved,
+        references::ResolvedReferences,
         target::{self, Host, TargetSettings},
     },
     options::Options,
@@ -26,7 +26,7 @@ pub(super) fn is_early(option: &str) -> bool {
 pub(crate) fn filters(given: &Options, applies: impl Fn(&str) -> bool, settings: &TargetSettings) -> Result<Filters> {
     let (target, _) = target::build_for_path(&target::TargetInput {
         options: &given.only(applies),
-        references: &Resolved::default(),
+        references: &ResolvedReferences::default(),
         path: target::Path { text: "/", matching: &Match::default(), is_prefix: true },
         service: None,
         canary: None,

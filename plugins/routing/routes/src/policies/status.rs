@@ -7,7 +7,7 @@ use translation::{
     policies::{Attached, MAX_POLICIES},
 };
 
-use super::{GATEWAY_GROUP, MAX_TARGETS, Reading, TARGET_KINDS, TargetRef, merge::lost_fields, ownership};
+use super::{GATEWAY_GROUP, MAX_TARGETS, ParsedPolicy, TARGET_KINDS, TargetRef, merge::lost_fields, ownership};
 use crate::options::Options;
 
 #[derive(Deserialize)]
@@ -21,15 +21,15 @@ pub(crate) struct PolicyStatusInput {
 /// The reason and the message of a condition that is false.
 type Problem = (Reason, String);
 
-struct Reporter<'a> {
+struct StatusReporter<'a> {
     namespace: &'a str,
     name: &'a str,
-    reading: Reading,
+    parsed: ParsedPolicy,
 }
 
 pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
-    let mut reporter = Reporter { namespace, name, reading: Reading::find(translation, namespace, name)? };
+    let mut reporter = StatusReporter { namespace, name, parsed: ParsedPolicy::find(translation, namespace, name)? };
     let users: Vec<[String; 4]> = translation.get(Query::keys("_route-policy-users", json!([namespace, name])))?;
     let listed = input.targets.as_array().into_iter().flatten().take(MAX_TARGETS);
     let targets: Vec<TargetRef> = listed.filter_map(|target| translation::parse(target).ok()).collect();
@@ -59,11 +59,11 @@ pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) ->
         let hint = "name it in an ExtensionRef filter or the annotation haptic.rs/route-policy, or set spec.targetRefs";
         translation.warn(&Finding::warning(Reason::UnusedPolicy, message, hint));
     }
-    if reporter.reading.lacks_library && ancestors.iter().any(|(_, problem)| problem.is_none()) {
+    if reporter.parsed.lacks_library && ancestors.iter().any(|(_, problem)| problem.is_none()) {
         let cause = "the library annotations is not loaded";
         let hint = "load it, or set the chart's nativeAnnotations to true";
         translation.warn(&Finding::invalid(format!("the policy's routes are closed, because {cause}"), hint));
-        reporter.reading.invalid.push(format!("{cause}; {hint}"));
+        reporter.parsed.invalid.push(format!("{cause}; {hint}"));
     }
     for (target, problem) in ancestors.into_iter().take(MAX_TARGETS) {
         let mut reference = json!(target);
@@ -83,7 +83,7 @@ fn condition(kind: &str, problem: Option<Problem>) -> Value {
     }
 }
 
-impl Reporter<'_> {
+impl StatusReporter<'_> {
     /// Returns whether the policy applies to a target, or `None` if the target belongs to another controller.
     fn check(
         &self,
@@ -111,7 +111,7 @@ impl Reporter<'_> {
                 Err((Reason::TargetNotServed, format!("{kind} {name} is not served; see its status and Events")))
             }),
             Some(sections) if !section_name.is_empty() && !sections.contains(section_name) => {
-                let effect = if self.reading.protects() { ", so all its routes are closed" } else { "" };
+                let effect = if self.parsed.protects() { ", so all its routes are closed" } else { "" };
                 missing(format!("{kind} {name} has no section {section_name}{effect}"))
             }
             Some(_) => Some(self.find_problem(translation, target)?.map_or(Ok(()), Err)),
@@ -127,17 +127,17 @@ impl Reporter<'_> {
                 format!("{kind} {name} is closed, because it has more than {MAX_POLICIES} policies; combine them");
             return Ok(Some((Reason::Conflicted, message)));
         }
-        if kind != "Ingress" && self.reading.options.client_ca().is_some() {
+        if kind != "Ingress" && self.parsed.options.client_ca().is_some() {
             let message = "spec.clientCaSecret works only for Ingresses, and closes other routes; use spec.tls.frontend of the Gateway";
             return Ok(Some((Reason::Invalid, message.to_owned())));
         }
-        let rivals =
+        let competitors =
             (count > 1).then(|| translation.get::<Vec<Attached>>(Query::collected("_route-policy-targets", key)));
         let mut conflicts = Vec::new();
-        for older in rivals.transpose()?.iter().flatten().take_while(|policy| policy.name != self.name) {
+        for older in competitors.transpose()?.iter().flatten().take_while(|policy| policy.name != self.name) {
             let query = Query::first("_route-policies", json!([self.namespace, older.name])).field(&["options"]);
             let options: Options = translation.get(query)?;
-            let lost = lost_fields(&self.reading.options, &options).into_iter();
+            let lost = lost_fields(&self.parsed.options, &options).into_iter();
             conflicts.extend(lost.map(|field| format!("{field} of the older policy {}", older.name)));
         }
         conflicts.truncate(MAX_TARGETS);
@@ -146,15 +146,15 @@ impl Reporter<'_> {
     }
 
     fn conditions(&self, problem: Option<Problem>) -> [Value; 2] {
-        let Reading { invalid, unresolved, resolved, is_closed, .. } = &self.reading;
-        let problem_of = |reason, messages: &[String], closes: bool| {
+        let ParsedPolicy { invalid, unresolved, resolved, is_closed, .. } = &self.parsed;
+        let to_problem = |reason, messages: &[String], closes: bool| {
             let effect = if closes { "the routes are closed with 403" } else { "the other fields apply" };
             (!messages.is_empty())
                 .then(|| (reason, format!("{effect}: {}", messages[..messages.len().min(8)].join("; "))))
         };
         [
-            condition("Accepted", problem_of(Reason::Invalid, invalid, *is_closed).or(problem)),
-            condition("ResolvedRefs", problem_of(Reason::UnresolvedReference, unresolved, resolved.is_closed)),
+            condition("Accepted", to_problem(Reason::Invalid, invalid, *is_closed).or(problem)),
+            condition("ResolvedRefs", to_problem(Reason::UnresolvedReference, unresolved, resolved.is_closed)),
         ]
     }
 }

@@ -9,16 +9,16 @@ use translation::{
 };
 
 use super::{
-    Reading,
+    ParsedPolicy,
     filters::{self, ReservedHeaders},
     ingress_defaults,
-    merge::{self, Merged},
+    merge::{self, MergedPolicies},
     outer,
 };
 use crate::{
     alternatives::satisfy,
     annotations::{basic, fields::option_path},
-    checks::{self, Declared},
+    checks::{self, DeclaredCheck},
     ingress::{
         ServiceRef, access,
         backend::{self, Balance},
@@ -31,22 +31,22 @@ use crate::{
 };
 
 /// The options of a rule, and the access control around them.
-struct Layers {
+struct PolicyLayers {
     /// The access control of the setting `default_annotations`.
     default: Policy,
     /// The policies of that setting and of each parent, the outermost first.
     outer: Vec<OuterPolicy>,
-    outer_checks: Vec<Declared>,
-    own: Reading,
+    outer_checks: Vec<DeclaredCheck>,
+    own: ParsedPolicy,
     effect: Effect,
 }
 
 /// The setting `default_annotations`.
-struct Defaults<'a> {
+struct DefaultSettings<'a> {
     options: &'a Options,
-    checks: &'a [Declared],
+    checks: &'a [DeclaredCheck],
     /// The defaults of an Ingress, if the route selects them. Every policy wins over them.
-    of_ingress: Option<&'a Options>,
+    ingress_options: Option<&'a Options>,
 }
 
 pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -> Result<Effect> {
@@ -54,23 +54,23 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     let settings = TargetSettings { https_redirect: false, public_https_port: 443, hsts };
     let has_defaults = request.has_default_checks || !request.defaults[0].is_empty();
     let default_options = if has_defaults { outer::default_options(translation)? } else { Options::default() };
-    let levels = request.outer.iter().chain([&request.own]).map(|level| Merged::from_level(translation, level));
-    let levels: Vec<Merged> = levels.collect::<Result<_>>()?;
+    let levels = request.outer.iter().chain([&request.own]).map(|level| MergedPolicies::from_level(translation, level));
+    let levels: Vec<MergedPolicies> = levels.collect::<Result<_>>()?;
     let default_checks =
-        if request.has_default_checks { checks::declare_default_checks(translation)? } else { Ok(Vec::new()) };
+        if request.has_default_checks { checks::read_default_checks(translation)? } else { Ok(Vec::new()) };
     let table = request.ingress_defaults.as_ref().map(|defaults| defaults.table.clone());
-    let of_ingress = table.as_ref().map(|table| ingress_defaults::find(translation, table)).transpose()?.flatten();
+    let ingress_options = table.as_ref().map(|table| ingress_defaults::find(translation, table)).transpose()?.flatten();
     translation.wait()?;
-    let is_restricted = levels.last().is_some_and(|own| own.reading.restricts() || own.invalid.is_some());
+    let is_restricted = levels.last().is_some_and(|own| own.parsed.restricts() || own.invalid.is_some());
     let closed = levels.iter().find_map(|level| find_problem(level, &request)).or(default_checks.clone().err());
-    let closed = closed.or_else(|| problem_of_snippets(&levels, &request));
+    let closed = closed.or_else(|| find_snippet_problem(&levels, &request));
     if closed.is_some() {
         return Ok(Effect { closed, is_restricted, ..Effect::default() });
     }
     if !request.is_http {
         // The other options of a parent are defaults for its HTTP routes.
         let is_limit = |name: &str| name.ends_with("-limit") || name == "backend-snippet";
-        let all = levels.iter().rev().map(|level| level.reading.options.names()).enumerate();
+        let all = levels.iter().rev().map(|level| level.parsed.options.names()).enumerate();
         let skipped = all.flat_map(|(depth, names)| names.into_iter().filter(move |name| depth == 0 || is_limit(name)));
         let limited =
             skipped.map(|name| format!("{} of a RoutePolicy, which needs HTTP", option_path(&name))).collect();
@@ -79,15 +79,15 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     for level in &levels {
         satisfy::report_merge(translation, &level.contributions);
     }
-    let readings = levels.into_iter().map(|level| level.reading).collect();
-    let defaults = Defaults {
+    let parsed_policies = levels.into_iter().map(|level| level.parsed).collect();
+    let defaults = DefaultSettings {
         options: &default_options,
         checks: &default_checks.unwrap_or_default(),
-        of_ingress: of_ingress.as_ref(),
+        ingress_options: ingress_options.as_ref(),
     };
-    let mut layers = Layers::new(readings, &defaults, &mut request, &settings)?;
+    let mut layers = PolicyLayers::new(parsed_policies, &defaults, &mut request, &settings)?;
     layers.effect.is_restricted = is_restricted;
-    if let Some(table) = table.filter(|_| of_ingress.is_none()) {
+    if let Some(table) = table.filter(|_| ingress_options.is_none()) {
         let cause = "because no loaded library has those annotations; correct haptic.rs/ingress-defaults";
         layers.effect.limited.push(format!("the defaults of {table}, {cause}"));
     }
@@ -99,7 +99,7 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
         .resolved
         .checks
         .iter()
-        .find_map(|resolved_check| resolved_check.callback.as_ref().map(|_| resolved_check.check.id.clone()));
+        .find_map(|declared| declared.callback.as_ref().map(|_| declared.check.id.clone()));
     layers.effect.cookie_domain = layers.own.resolved.checks.iter().find_map(|check| check.cookie_domain.clone());
     layers.mark_auth_endpoints(translation, &request);
     layers.add_backend(translation, &request)?;
@@ -108,12 +108,15 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
 }
 
 /// Returns why a restriction of one object's policies cannot be enforced.
-fn find_problem(Merged { reading, invalid, unresolved, .. }: &Merged, request: &PolicyRequest) -> Option<String> {
-    let options = &reading.options;
-    let resolved = &reading.resolved;
+fn find_problem(
+    MergedPolicies { parsed, invalid, unresolved, .. }: &MergedPolicies,
+    request: &PolicyRequest,
+) -> Option<String> {
+    let options = &parsed.options;
+    let resolved = &parsed.resolved;
     let has_variable_host =
         resolved.auth.iter().chain(&resolved.mirror).any(|destination| destination.name.as_deref() == Some("$host"));
-    let problem = if !request.is_http && reading.restricts() {
+    let problem = if !request.is_http && parsed.restricts() {
         "a RoutePolicy restricts access, which needs HTTP; attach it only to HTTP listeners and routes"
     } else if !request.is_http {
         ""
@@ -130,9 +133,9 @@ fn find_problem(Merged { reading, invalid, unresolved, .. }: &Merged, request: &
 }
 
 /// Returns why the nginx snippets cannot be enforced. A target has those of one object.
-fn problem_of_snippets(levels: &[Merged], request: &PolicyRequest) -> Option<String> {
-    let has_snippet = |level: &Merged| {
-        let options = &level.reading.options;
+fn find_snippet_problem(levels: &[MergedPolicies], request: &PolicyRequest) -> Option<String> {
+    let has_snippet = |level: &MergedPolicies| {
+        let options = &level.parsed.options;
         options.server_block.is_some() || options.location_block.is_some()
     };
     let (own, parents) = levels.split_last()?;
@@ -163,8 +166,8 @@ fn use_listener_ca(options: &mut Options) {
 }
 
 /// Returns the default access control. It keeps its authentication if any object wants that.
-fn take_default(readings: &[Reading], request: &mut PolicyRequest) -> Policy {
-    let choices = readings.iter().filter_map(|reading| reading.options.default_auth);
+fn take_default(parsed_policies: &[ParsedPolicy], request: &mut PolicyRequest) -> Policy {
+    let choices = parsed_policies.iter().filter_map(|parsed| parsed.options.default_auth);
     std::mem::take(&mut request.defaults[usize::from(choices.max() == Some(false))])
 }
 
@@ -176,9 +179,9 @@ fn copied_by(default: &Policy) -> Vec<String> {
 ///
 /// Also returns the headers that the default authentication copies: its own, and then the sum after each object.
 fn remove_conflicts(
-    readings: &mut [Reading],
+    parsed_policies: &mut [ParsedPolicy],
     default: &mut Policy,
-    default_checks: &[Declared],
+    default_checks: &[DeclaredCheck],
     request: &mut PolicyRequest,
 ) -> (Effect, Vec<Vec<String>>) {
     let mut copies = vec![copied_by(default)];
@@ -188,17 +191,17 @@ fn remove_conflicts(
     let mut has_outer_auth = default.auth.is_some();
     let mut address_header = default.address_header.clone();
     let mut proxies = default.trusted_proxies.clone();
-    let mut seen = checks::without_details(default_checks);
-    let mut of_default = ReservedHeaders::default();
-    of_default.add_default(default);
-    of_default.add_checks(default_checks);
-    let parents = readings.len().saturating_sub(1);
-    for (index, reading) in readings.iter_mut().enumerate() {
-        let options = &mut reading.options;
-        let own_checks = &mut reading.resolved.checks;
+    let mut seen = checks::to_model_checks(default_checks);
+    let mut reserved_by_default = ReservedHeaders::default();
+    reserved_by_default.add_default(default);
+    reserved_by_default.add_checks(default_checks);
+    let parents = parsed_policies.len().saturating_sub(1);
+    for (index, parsed) in parsed_policies.iter_mut().enumerate() {
+        let options = &mut parsed.options;
+        let own_checks = &mut parsed.resolved.checks;
         // A policy can be attached at several levels, and its limit must count a request once.
         own_checks.retain(|declared| !seen.contains(&declared.check));
-        seen.extend(checks::without_details(own_checks));
+        seen.extend(checks::to_model_checks(own_checks));
         use_listener_ca(options);
         edits.extend(reserved.remove_from_options(options));
         if options.auth_url.is_some() {
@@ -210,8 +213,8 @@ fn remove_conflicts(
             );
         }
         copies.push(copied_by(default));
-        edits.extend(of_default.remove_from_options(options));
-        let overwritten = [&of_default, &reserved]
+        edits.extend(reserved_by_default.remove_from_options(options));
+        let overwritten = [&reserved_by_default, &reserved]
             .into_iter()
             .find_map(|reservation| reservation.find_overwritten(own_checks, options));
         effect.closed = effect.closed.or(overwritten);
@@ -237,12 +240,14 @@ fn remove_conflicts(
         reserved.add(options);
         reserved.add_checks(own_checks);
     }
-    let all = || readings.iter().map(|reading| &reading.options);
+    let all = || parsed_policies.iter().map(|parsed| &parsed.options);
     let has_origins = all().any(|options| options.cors_origins.is_some() || options.cors_origin_pattern.is_some());
     if has_origins && all().all(|options| options.cors.is_none()) {
         effect.limited.push("the CORS origins of a RoutePolicy, because none sets spec.cors".to_owned());
     }
-    edits.extend([of_default, reserved].iter().flat_map(|outer| outer.remove_from_filters(&mut request.filters)));
+    edits.extend(
+        [reserved_by_default, reserved].iter().flat_map(|outer| outer.remove_from_filters(&mut request.filters)),
+    );
     for name in distinct(edits) {
         effect.limited.push(format!("its edit of the header {name}, which a RoutePolicy decides on"));
     }
@@ -250,14 +255,18 @@ fn remove_conflicts(
 }
 
 /// Returns the policy of the last of these parents.
-fn policy_of_parent(parents: &[Reading], request: &PolicyRequest, settings: &TargetSettings) -> Result<OuterPolicy> {
+fn build_parent_policy(
+    parents: &[ParsedPolicy],
+    request: &PolicyRequest,
+    settings: &TargetSettings,
+) -> Result<OuterPolicy> {
     let Some((parent, further)) = parents.split_last() else { return Ok(OuterPolicy::default()) };
     let options = &parent.options;
     let policy =
         Policy { limits: target::limits(options), ..access::build_policy(options, parent.resolved.auth.as_ref())? };
     let mut policy = OuterPolicy {
         access: AccessControl::from(policy),
-        checks: checks::without_details(&parent.resolved.checks),
+        checks: checks::to_model_checks(&parent.resolved.checks),
         request: outer::request_edits(options, request.filters.redirect.is_none()),
         response: outer::response_edits(options),
         ..OuterPolicy::default()
@@ -300,33 +309,34 @@ fn as_path(matching: &Match) -> Match {
     }
 }
 
-impl Layers {
-    /// `readings` has the policies of each object, with those of the route last.
+impl PolicyLayers {
+    /// `parsed_policies` has the policies of each object, with those of the route last.
     fn new(
-        mut readings: Vec<Reading>,
-        defaults: &Defaults<'_>,
+        mut parsed_policies: Vec<ParsedPolicy>,
+        defaults: &DefaultSettings<'_>,
         request: &mut PolicyRequest,
         settings: &TargetSettings,
     ) -> Result<Self> {
-        let mut default = take_default(&readings, request);
-        let (mut effect, copies) = remove_conflicts(&mut readings, &mut default, defaults.checks, request);
-        let mut own = readings.pop().unwrap_or_default();
+        let mut default = take_default(&parsed_policies, request);
+        let (mut effect, copies) = remove_conflicts(&mut parsed_policies, &mut default, defaults.checks, request);
+        let mut own = parsed_policies.pop().unwrap_or_default();
         own.options.set_all(&request.options)?;
-        let parents = (1..=readings.len()).map(|count| policy_of_parent(&readings[..count], request, settings));
+        let parents =
+            (1..=parsed_policies.len()).map(|count| build_parent_policy(&parsed_policies[..count], request, settings));
         let mut levels: Vec<_> = parents.collect::<Result<_>>()?;
         for (level, (before, after)) in levels.iter_mut().zip(copies.iter().zip(&copies[1..])) {
             level.copy = (before != after).then(|| after.clone());
         }
         let mut identity = Vec::new();
-        for outer in readings.iter().rev() {
+        for outer in parsed_policies.iter().rev() {
             identity.extend(access::certificate_headers(&outer.options));
             for name in merge::inherit(&mut own, outer) {
                 effect.limited.push(format!("{} of its RoutePolicy, because its parent's wins", option_path(&name)));
             }
         }
-        if let Some(of_ingress) = defaults.of_ingress {
-            let of_policies = std::mem::replace(&mut own.options, of_ingress.clone());
-            own.options.overlay(of_policies);
+        if let Some(ingress_options) = defaults.ingress_options {
+            let policy_options = std::mem::replace(&mut own.options, ingress_options.clone());
+            own.options.overlay(policy_options);
         }
         if !identity.is_empty() && own.options.client_ca_secret.is_none() {
             own.options.request_headers.get_or_insert_default().append(&mut identity);
@@ -340,13 +350,13 @@ impl Layers {
         own.resolved.mirror.take_if(|_| request.filters.mirror.is_some());
         let mut first = OuterPolicy {
             access: AccessControl::from(default.clone()),
-            checks: checks::without_details(defaults.checks),
+            checks: checks::to_model_checks(defaults.checks),
             has_blocks: has_blocks(&default),
             copy: copies.first().filter(|own| **own != copied_by(&default)).cloned(),
             ..OuterPolicy::default()
         };
         if first.has_access_control() {
-            let gateway = readings.first().filter(|_| defaults.options.cors.is_none());
+            let gateway = parsed_policies.first().filter(|_| defaults.options.cors.is_none());
             let options = gateway.map_or(defaults.options, |gateway| &gateway.options);
             outer::set_cors(&mut first, &outer::filters(options, |name| name.starts_with("cors"), settings)?);
             if let Some(parent) = levels.first() {
@@ -354,8 +364,8 @@ impl Layers {
             }
         }
         levels.insert(0, first);
-        let of_parents = readings.into_iter().flat_map(|reading| reading.resolved.checks);
-        let outer_checks = defaults.checks.iter().cloned().chain(of_parents).collect();
+        let parent_checks = parsed_policies.into_iter().flat_map(|parsed| parsed.resolved.checks);
+        let outer_checks = defaults.checks.iter().cloned().chain(parent_checks).collect();
         Ok(Self { default, outer: levels, outer_checks, own, effect })
     }
 

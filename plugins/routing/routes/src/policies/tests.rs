@@ -58,11 +58,11 @@ fn an_item_of_a_list_stays_one_item() {
             _ => "max-body-size",
         };
         let field = &crate::annotations::fields::option_path(name)["spec.".len()..];
-        let reading = |value| read(name, &row, field, value).emitted("_route-policies")[0].clone();
-        assert_eq!([&reading(&valid)["options"][name], &reading(&valid)["is_closed"]], [&option, &json!(false)]);
+        let parsed = |value| read(name, &row, field, value).emitted("_route-policies")[0].clone();
+        assert_eq!([&parsed(&valid)["options"][name], &parsed(&valid)["is_closed"]], [&option, &json!(false)]);
         for value in &invalid {
             assert_eq!(
-                [&reading(value)["annotations"], &reading(value)["is_closed"]],
+                [&parsed(value)["annotations"], &parsed(value)["is_closed"]],
                 [&json!({}), &json!(true)],
                 "{value}"
             );

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 /// The zones that get a backend where HAProxy cannot add one at run time.
 const ZONE_SLOTS: usize = 6;
 /// Limits the backends of one Service port, for zones and for nodes. The other places use the next wider group.
-const MAX_PLACES: usize = 256;
+const MAX_LOCALITIES: usize = 256;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -21,7 +21,7 @@ pub(crate) struct NearbyInput {
 }
 
 #[derive(Serialize)]
-pub(crate) struct Group {
+pub(crate) struct EndpointGroup {
     /// The end of the backend's name.
     pub(crate) name: String,
     /// `zone:NAME` or `node:NAME`, or `None` for an unused slot.
@@ -31,7 +31,7 @@ pub(crate) struct Group {
 }
 
 /// A kind of place, and the fields of an endpoint that name its places.
-struct Scope {
+struct TopologyLevel {
     name: &'static str,
     hint: &'static str,
     location: &'static str,
@@ -39,16 +39,17 @@ struct Scope {
     distributions: &'static [&'static str],
 }
 
-const ZONE: Scope = Scope {
+const ZONE: TopologyLevel = TopologyLevel {
     name: "zone",
     hint: "forZones",
     location: "zone",
     distributions: &["PreferClose", "PreferSameZone", "PreferSameNode"],
 };
-const NODE: Scope = Scope { name: "node", hint: "forNodes", location: "nodeName", distributions: &["PreferSameNode"] };
+const NODE: TopologyLevel =
+    TopologyLevel { name: "node", hint: "forNodes", location: "nodeName", distributions: &["PreferSameNode"] };
 
 /// Returns the additional backends. Unless HAProxy can add them at run time, their names do not depend on the endpoints.
-pub(crate) fn groups(input: NearbyInput) -> Vec<Group> {
+pub(crate) fn groups(input: NearbyInput) -> Vec<EndpointGroup> {
     let mut groups = ZONE.groups(&input);
     if input.adds_backends {
         groups.extend(NODE.groups(&input));
@@ -57,7 +58,7 @@ pub(crate) fn groups(input: NearbyInput) -> Vec<Group> {
     let mut zones = groups.into_iter();
     let slot = |number| {
         let (place, slices) = zones.next().map(|group| (group.place, group.slices)).unwrap_or_default();
-        Group { name: format!("zone:{number}"), place, slices }
+        EndpointGroup { name: format!("zone:{number}"), place, slices }
     };
     (1..=ZONE_SLOTS).map(slot).collect()
 }
@@ -66,41 +67,41 @@ fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-// === impl Scope ===
+// === impl TopologyLevel ===
 
-impl Scope {
-    fn groups(&self, input: &NearbyInput) -> Vec<Group> {
-        let mut places = BTreeMap::<&str, BTreeMap<usize, Vec<&Value>>>::new();
+impl TopologyLevel {
+    fn groups(&self, input: &NearbyInput) -> Vec<EndpointGroup> {
+        let mut localities = BTreeMap::<&str, BTreeMap<usize, Vec<&Value>>>::new();
         let mut ready = 0;
         for (index, slice) in input.slices.iter().enumerate() {
             for endpoint in
                 items(&slice["endpoints"]).iter().filter(|endpoint| endpoint["conditions"]["ready"] != false)
             {
-                let names = self.places(endpoint, input.distribution.as_deref());
+                let names = self.localities(endpoint, input.distribution.as_deref());
                 // Such an endpoint would get no requests. kube-proxy also ignores all hints then.
                 if names.is_empty() {
                     return Vec::new();
                 }
                 ready += 1;
                 for name in names {
-                    places.entry(name).or_default().entry(index).or_default().push(endpoint);
+                    localities.entry(name).or_default().entry(index).or_default().push(endpoint);
                 }
             }
         }
-        places.retain(|_, slices| slices.values().map(Vec::len).sum::<usize>() < ready);
+        localities.retain(|_, slices| slices.values().map(Vec::len).sum::<usize>() < ready);
         let slice = |(index, endpoints): (usize, Vec<&Value>)| {
             let whole = &input.slices[index];
             json!({ "addressType": whole["addressType"], "ports": items(&whole["ports"]), "endpoints": endpoints })
         };
         let group = |(place, slices): (&str, BTreeMap<_, _>)| {
             let name = format!("{}:{place}", self.name);
-            Group { place: Some(name.clone()), name, slices: slices.into_iter().map(slice).collect() }
+            EndpointGroup { place: Some(name.clone()), name, slices: slices.into_iter().map(slice).collect() }
         };
-        places.into_iter().take(MAX_PLACES).map(group).collect()
+        localities.into_iter().take(MAX_LOCALITIES).map(group).collect()
     }
 
     /// Returns the places that prefer an endpoint.
-    fn places<'a>(&self, endpoint: &'a Value, distribution: Option<&str>) -> Vec<&'a str> {
+    fn localities<'a>(&self, endpoint: &'a Value, distribution: Option<&str>) -> Vec<&'a str> {
         let mut names: Vec<_> = items(&endpoint["hints"][self.hint]).iter().map(|hint| &hint["name"]).collect();
         if names.is_empty() && distribution.is_some_and(|distribution| self.distributions.contains(&distribution)) {
             names.push(&endpoint[self.location]);
@@ -120,7 +121,7 @@ impl Scope {
 mod tests {
     use super::*;
 
-    fn places(distribution: Option<&str>, endpoints: Value, adds_backends: bool) -> Vec<String> {
+    fn localities(distribution: Option<&str>, endpoints: Value, adds_backends: bool) -> Vec<String> {
         let slices = vec![json!({ "addressType": "IPv4", "endpoints": endpoints })];
         let groups = groups(NearbyInput { distribution: distribution.map(str::to_owned), slices, adds_backends });
         groups.into_iter().map(|group| group.place.unwrap_or(group.name)).collect()
@@ -130,10 +131,10 @@ mod tests {
     fn hints_win_over_the_location_and_every_ready_endpoint_needs_a_place() {
         let hinted = |zone| json!({ "zone": "x", "hints": { "forZones": [{ "name": zone }] } });
         let unready = json!({ "zone": "c", "conditions": { "ready": false } });
-        assert_eq!(places(None, json!([hinted("a"), hinted("b"), unready]), true), ["zone:a", "zone:b"]);
-        assert_eq!(places(Some("PreferClose"), json!([hinted("a"), { "zone": "b" }]), true), ["zone:a", "zone:b"]);
+        assert_eq!(localities(None, json!([hinted("a"), hinted("b"), unready]), true), ["zone:a", "zone:b"]);
+        assert_eq!(localities(Some("PreferClose"), json!([hinted("a"), { "zone": "b" }]), true), ["zone:a", "zone:b"]);
         for other in [json!({ "zone": "b" }), hinted("b c"), hinted("a")] {
-            assert!(places(None, json!([hinted("a"), other]), true).is_empty());
+            assert!(localities(None, json!([hinted("a"), other]), true).is_empty());
         }
     }
 
@@ -141,9 +142,9 @@ mod tests {
     fn older_versions_get_a_fixed_number_of_zones_and_no_nodes() {
         let endpoints = json!([{ "zone": "a", "nodeName": "m" }, { "zone": "b", "nodeName": "n" }]);
         let distribution = Some("PreferSameNode");
-        assert_eq!(places(distribution, endpoints.clone(), true), ["zone:a", "zone:b", "node:m", "node:n"]);
+        assert_eq!(localities(distribution, endpoints.clone(), true), ["zone:a", "zone:b", "node:m", "node:n"]);
         assert_eq!(
-            places(distribution, endpoints, false),
+            localities(distribution, endpoints, false),
             ["zone:a", "zone:b", "zone:3", "zone:4", "zone:5", "zone:6"]
         );
     }

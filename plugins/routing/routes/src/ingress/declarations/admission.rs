@@ -8,13 +8,13 @@ use crate::{
     annotations::{basic, unhandled},
     backends::{
         Backend, BackendKind,
-        rules::{Rules, Version},
+        rules::{BackendRules, HaproxyVersion},
     },
     ingress::{
-        guards::{Closer, Condition},
-        marks::Marks,
-        plan::Context,
-        summary::Summary,
+        guards::{CloseCondition, IngressPathCloser},
+        marks::HostMarks,
+        plan::PlanContext,
+        summary::IngressSummary,
         target::TargetSettings,
     },
     is_default,
@@ -26,21 +26,21 @@ const FIELD: &str = "metadata.annotations";
 /// The annotations of an Ingress, and what is needed to apply them.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Annotations {
+pub(super) struct IngressAnnotations {
     /// Those of the Ingress and of its RoutePolicies.
     own: OptionMap,
     defaults: OptionMap,
     /// The result of the first stage.
-    summary: Option<Summary>,
+    summary: Option<IngressSummary>,
     /// Whether that stage reads the Ingress, so that a missing result is a failure.
     is_read: bool,
     policies: Option<Policies>,
     /// The keys that other libraries implement, separated by white space.
     claimed: String,
-    marks: Marks,
+    marks: HostMarks,
     settings: TargetSettings,
     unenforced_access_control: String,
-    haproxy: Version,
+    haproxy: HaproxyVersion,
 }
 
 #[derive(Default, Deserialize)]
@@ -51,48 +51,54 @@ struct Policies {
 
 /// What the operator allows an Ingress.
 #[derive(Clone, Copy)]
-pub(super) struct Allowed {
+pub(super) struct AllowedFeatures {
     pub(super) passthrough: bool,
     pub(super) directives: bool,
 }
 
 #[derive(Default)]
-pub(super) struct Admitted {
-    pub(super) context: Option<Context>,
+pub(super) struct AppliedAnnotations {
+    pub(super) context: Option<PlanContext>,
     pub(super) is_closed: bool,
     pub(super) is_canary: bool,
     /// The settings that all its backends have.
     pub(super) backend: Backend,
     /// Those of the backends that get its TLS connections.
     pub(super) passthrough: Option<Backend>,
-    pub(super) haproxy: Version,
+    pub(super) haproxy: HaproxyVersion,
 }
 
-impl Annotations {
+impl IngressAnnotations {
     pub(super) fn take_texts(&mut self) -> [OptionMap; 2] {
         [&mut self.own, &mut self.defaults].map(std::mem::take)
     }
 
-    pub(super) fn admit(
+    pub(super) fn apply(
         self,
         translation: &mut Translation,
-        closer: &Closer<'_>,
-        allowed: Allowed,
-    ) -> Result<Admitted> {
+        path_closer: &IngressPathCloser<'_>,
+        allowed: AllowedFeatures,
+    ) -> Result<AppliedAnnotations> {
         let Self { marks, settings, haproxy, unenforced_access_control, .. } = self;
-        let annotations = closer.annotations;
+        let annotations = path_closer.annotations;
         let policies = self.policies.unwrap_or_default();
         let failed = || {
             let handled = annotations.keys().cloned().collect();
-            Summary { options: Some(Options::default()), closed: true, guarded: true, handled, ..Summary::default() }
+            IngressSummary {
+                options: Some(Options::default()),
+                closed: true,
+                guarded: true,
+                handled,
+                ..IngressSummary::default()
+            }
         };
         let summary = self.summary.or(self.is_read.then(failed)).unwrap_or_default();
-        let summary = Summary { policies: policies.named, ..summary };
+        let summary = IngressSummary { policies: policies.named, ..summary };
         // First, so that a protected Ingress is closed whichever later step fails.
         if summary.guarded || policies.closed {
-            closer.close(translation, Condition::Failed)?;
-        } else if !closer.has_facts {
-            closer.close(translation, Condition::FailedAndRestricted)?;
+            path_closer.close(translation, CloseCondition::Failed)?;
+        } else if !path_closer.has_facts {
+            path_closer.close(translation, CloseCondition::FailedAndRestricted)?;
         }
         translation.revoke_failure_snippet();
 
@@ -127,9 +133,16 @@ impl Annotations {
         let is_canary = summary.is_canary();
         let policy = backend.policy.clone();
         let balance = backend.balance.as_deref().unwrap_or(basic::DEFAULT_BALANCE).to_owned();
-        let context =
-            Some(Context { summary: Some(summary), is_closed, balance, policy, settings, marks, keeps_options: false });
-        Ok(Admitted { context, is_closed, is_canary, backend, passthrough, haproxy })
+        let context = Some(PlanContext {
+            summary: Some(summary),
+            is_closed,
+            balance,
+            policy,
+            settings,
+            marks,
+            keeps_options: false,
+        });
+        Ok(AppliedAnnotations { context, is_closed, is_canary, backend, passthrough, haproxy })
     }
 }
 
@@ -137,8 +150,8 @@ impl Annotations {
 fn read_or_close(
     translation: &mut Translation,
     annotations: &OptionMap,
-    summary: &Summary,
-    allowed: Allowed,
+    summary: &IngressSummary,
+    allowed: AllowedFeatures,
 ) -> Result<Option<Backend>> {
     match read_basic(translation, annotations, allowed) {
         result if !summary.protected || summary.passthrough.is_some() => result.map(Some).map_err(Stop::Failed),
@@ -147,7 +160,7 @@ fn read_or_close(
             Ok(None)
         }
         Ok(backend) => {
-            let rules = Rules::for_backend(&backend, Version::default());
+            let rules = BackendRules::for_backend(&backend, HaproxyVersion::default());
             let is_printable =
                 is_default(&rules) || translation.value(Query::new("rules", FIELD, json!([rules]))) == true;
             translation.wait()?;
@@ -159,7 +172,7 @@ fn read_or_close(
 fn read_basic(
     translation: &mut Translation,
     annotations: &OptionMap,
-    allowed: Allowed,
+    allowed: AllowedFeatures,
 ) -> std::result::Result<Backend, Finding> {
     if !annotations.keys().any(|key| basic::is_basic(key)) {
         return Ok(Backend::default());

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use translation::{Query, Result, Translation};
 
-use super::{admission::Admitted, tls::Certificate};
+use super::{admission::AppliedAnnotations, tls::Certificate};
 use crate::{
     ingress::plan::Plan,
     options::{Options, option_role},
@@ -14,7 +14,7 @@ use crate::{
 pub(super) fn build(
     translation: &mut Translation,
     plan: &Plan,
-    admitted: &Admitted,
+    applied: &AppliedAnnotations,
     own: &Options,
     certificates: &[Certificate],
 ) -> Result<Value> {
@@ -29,8 +29,8 @@ pub(super) fn build(
         "route_defaults": route_defaults,
         "roles": roles.map(|(role, name)| (name, json!(role))).collect::<Value>(),
         "certificates": certificates,
-        "is_closed": admitted.is_closed,
-        "is_canary": admitted.is_canary,
-        "is_passthrough": admitted.passthrough.is_some(),
+        "is_closed": applied.is_closed,
+        "is_canary": applied.is_canary,
+        "is_passthrough": applied.passthrough.is_some(),
     }))
 }

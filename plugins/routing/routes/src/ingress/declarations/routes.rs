@@ -7,14 +7,14 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use translation::{Finding, Metadata, Result, Stop, Translation, to_text};
 
-use super::admission::Admitted;
+use super::admission::AppliedAnnotations;
 use crate::{
-    backends::{Backend, BackendKind, into_map, rules::Rules, shortened},
-    entries::{Encoder, FIX_ROUTE, Group},
+    backends::{Backend, BackendKind, into_map, rules::BackendRules, shortened},
+    entries::{Encoder, EntryGroup, FIX_ROUTE},
     ingress::{
         ServiceRef, Spec,
-        backend::Variant,
-        plan::{Annotated, PartialRoute, Plan, PlannedPath},
+        backend::BackendVariant,
+        plan::{AnnotatedPlan, PartialRoute, Plan, PlannedPath},
     },
     options::OptionMap,
 };
@@ -24,9 +24,9 @@ const MAX_BYTES: usize = 14_000_000;
 /// The length of a backend's name before the suffix of its variant.
 const MAX_NAME: usize = 246;
 
-pub(super) struct Router<'a> {
+pub(super) struct RouteBuilder<'a> {
     metadata: &'a Metadata,
-    admitted: &'a Admitted,
+    applied: &'a AppliedAnnotations,
     encoder: Encoder,
     /// The position of each backend, by its name.
     positions: BTreeMap<String, usize>,
@@ -51,14 +51,14 @@ pub(super) struct Part {
     problem: Option<Finding>,
     /// The positions of its backends.
     backends: Vec<usize>,
-    entries: Vec<Group>,
+    entries: Vec<EntryGroup>,
     /// What closes the path of an Ingress with options if it fails.
     #[serde(skip_serializing_if = "Option::is_none")]
-    closing: Option<Closing>,
+    closing: Option<ClosedFallback>,
 }
 
 #[derive(Serialize)]
-struct Closing {
+struct ClosedFallback {
     route: PartialRoute,
     path: String,
     /// Whether it is known which requests the route matches, and that it is not closed already.
@@ -67,24 +67,24 @@ struct Closing {
 }
 
 /// The backends and the entries of a part.
-type Routed = std::result::Result<(Vec<Backend>, Vec<Group>), Finding>;
+type PartResult = std::result::Result<(Vec<Backend>, Vec<EntryGroup>), Finding>;
 
-impl<'a> Router<'a> {
-    pub(super) fn new(metadata: &'a Metadata, admitted: &'a Admitted, encoder: Encoder) -> Self {
-        Self { metadata, admitted, encoder, positions: BTreeMap::new(), backends: Vec::new(), parts: Vec::new() }
+impl<'a> RouteBuilder<'a> {
+    pub(super) fn new(metadata: &'a Metadata, applied: &'a AppliedAnnotations, encoder: Encoder) -> Self {
+        Self { metadata, applied, encoder, positions: BTreeMap::new(), backends: Vec::new(), parts: Vec::new() }
     }
 
     pub(super) fn add_plan(&mut self, translation: &mut Translation, Plan { paths, annotated }: Plan) -> Result<()> {
         let mut bytes = 0;
         for path in paths {
             let routed = self.route(translation, &path, annotated.as_ref());
-            bytes += routed.iter().flat_map(|(_, groups)| groups).map(Group::value_bytes).sum::<usize>();
+            bytes += routed.iter().flat_map(|(_, groups)| groups).map(EntryGroup::value_bytes).sum::<usize>();
             if bytes > MAX_BYTES {
                 let message = format!("the settings of all paths need more than {MAX_BYTES} bytes");
                 return Err(Stop::invalid(message, "split the Ingress, or shorten its lists"));
             }
             let PlannedPath { field, route, path, target, .. } = path;
-            let closing = target.map(|target| Closing {
+            let closing = target.map(|target| ClosedFallback {
                 route,
                 path,
                 has_target: target.index.is_some(),
@@ -114,7 +114,7 @@ impl<'a> Router<'a> {
             let routed = service.map(|service| {
                 let mut backend = self.backend(&service, settings.clone());
                 backend.name.push_str(":tls");
-                let entry = Group::single("tls-hosts.map", rule.host().to_owned(), backend.name.clone());
+                let entry = EntryGroup::single("tls-hosts.map", rule.host().to_owned(), backend.name.clone());
                 (vec![backend], vec![entry])
             });
             let message = "TLS passthrough needs a host, and exactly one path / with a Service";
@@ -136,7 +136,7 @@ impl<'a> Router<'a> {
         }
     }
 
-    fn add_part(&mut self, field: String, routed: Routed, closing: Option<Closing>) {
+    fn add_part(&mut self, field: String, routed: PartResult, closing: Option<ClosedFallback>) {
         let part = match routed {
             Ok((backends, entries)) => {
                 let backends = backends.into_iter().map(|backend| self.backend_position(backend, &field)).collect();
@@ -160,7 +160,12 @@ impl<'a> Router<'a> {
         position
     }
 
-    fn route(&self, translation: &mut Translation, path: &PlannedPath, annotated: Option<&Annotated>) -> Routed {
+    fn route(
+        &self,
+        translation: &mut Translation,
+        path: &PlannedPath,
+        annotated: Option<&AnnotatedPlan>,
+    ) -> PartResult {
         let (target, backends) = path.problem.clone().map_or_else(|| self.target(path, annotated), Err)?;
         let PartialRoute { name, hosts, matching, claimed, yields } = path.route.clone();
         let targets = vec![target];
@@ -174,22 +179,22 @@ impl<'a> Router<'a> {
     fn target(
         &self,
         path: &PlannedPath,
-        annotated: Option<&Annotated>,
+        annotated: Option<&AnnotatedPlan>,
     ) -> std::result::Result<(Target, Vec<Backend>), Finding> {
         let planned = match path.target.as_ref().zip(annotated) {
             Some((own, annotated)) if let Some(index) = own.index => Some((own, annotated, index)),
-            None if !self.admitted.is_closed => None,
+            None if !self.applied.is_closed => None,
             _ => return Ok((Target::new(CLOSED_BACKEND), Vec::new())),
         };
         let service = ServiceRef::parse(&path.backend)
             .ok_or_else(|| Finding::invalid("a backend of an Ingress must be a Service", "set backend.service"))?;
         let Some((own, annotated, index)) = planned else {
             let misdirected = self
-                .admitted
+                .applied
                 .passthrough
                 .as_ref()
                 .map(|_| Backend { kind: BackendKind::Misdirected, ..Backend::default() });
-            let backend = self.backend(&service, misdirected.unwrap_or_else(|| self.admitted.backend.clone()));
+            let backend = self.backend(&service, misdirected.unwrap_or_else(|| self.applied.backend.clone()));
             return Ok((Target::new(&backend.name), vec![backend]));
         };
         let with_variant = |service, variant: Option<usize>| {
@@ -206,9 +211,10 @@ impl<'a> Router<'a> {
     }
 
     /// Returns a backend of an Ingress with options. Its settings cannot change at run time, so they are part of its name.
-    fn with_variant(&self, service: &ServiceRef, variant: Option<&Variant>) -> Backend {
-        let mut backend = self.backend(service, Backend { policy: OptionMap::new(), ..self.admitted.backend.clone() });
-        let Some(Variant { balance, policy, keywords, rules, directives, is_upstream }) = variant.cloned() else {
+    fn with_variant(&self, service: &ServiceRef, variant: Option<&BackendVariant>) -> Backend {
+        let mut backend = self.backend(service, Backend { policy: OptionMap::new(), ..self.applied.backend.clone() });
+        let Some(BackendVariant { balance, policy, keywords, rules, directives, is_upstream }) = variant.cloned()
+        else {
             return backend;
         };
         backend.keywords.extend(into_map(keywords));
@@ -219,7 +225,7 @@ impl<'a> Router<'a> {
         let balance = Some(balance);
         let policy = into_map(policy);
         let mut backend = Backend { kind, balance, policy, directives, is_upstream, ..backend };
-        let rules = Rules::for_backend(&backend, self.admitted.haproxy);
+        let rules = BackendRules::for_backend(&backend, self.applied.haproxy);
         let settings = json!([backend.balance, rules, backend.keywords, backend.policy, is_upstream]);
         backend.name.extend([":", &text::digest(&settings.to_string(), 4)[..3]]);
         backend

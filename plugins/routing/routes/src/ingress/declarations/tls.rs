@@ -7,9 +7,9 @@ use serde::Serialize;
 use serde_json::Value;
 use translation::{Finding, Reason, Translation, non_empty, pair, to_text};
 
-use super::admission::Admitted;
+use super::admission::AppliedAnnotations;
 use crate::{
-    ingress::{Spec, Tls, certificates::Borrowed, guards::Closer, plan::Annotated},
+    ingress::{Spec, Tls, certificates::BorrowedCertificate, guards::IngressPathCloser, plan::AnnotatedPlan},
     options::OptionMap,
 };
 
@@ -37,30 +37,29 @@ enum Entries {
 }
 
 pub(super) fn certificates(
-    ingress: &Closer<'_>,
-    admitted: &Admitted,
-    annotated: Option<&Annotated>,
+    ingress: &IngressPathCloser<'_>,
+    applied: &AppliedAnnotations,
+    annotated: Option<&AnnotatedPlan>,
 ) -> Vec<Certificate> {
-    let borrowed =
-        annotated.iter().flat_map(|annotated| &annotated.borrowed_certificates).map(|Borrowed(host, secret)| {
-            Certificate {
-                field: format!("the certificate for host {host}"),
-                secret: secret.clone(),
-                hosts: vec![host.clone()],
-                invalid_hosts: Vec::new(),
-                entries: Entries::Borrowed,
-            }
-        });
-    let listed = ingress.spec.tls.iter().flatten().filter(|_| admitted.passthrough.is_none() && !admitted.is_canary);
+    let borrowed = annotated.iter().flat_map(|annotated| &annotated.borrowed_certificates).map(
+        |BorrowedCertificate(host, secret)| Certificate {
+            field: format!("the certificate for host {host}"),
+            secret: secret.clone(),
+            hosts: vec![host.clone()],
+            invalid_hosts: Vec::new(),
+            entries: Entries::Borrowed,
+        },
+    );
+    let listed = ingress.spec.tls.iter().flatten().filter(|_| applied.passthrough.is_none() && !applied.is_canary);
     let own = listed.enumerate().filter(|(_, tls)| has_secret(tls)).map(|(index, tls)| {
         let named = match &tls.hosts {
             Value::Null => None,
             Value::Array(hosts) => non_empty(hosts.iter().map(to_text).collect()),
             other => Some(vec![other.to_string()]),
         };
-        let of_rules = || ingress.spec.hosts().filter(|host| !host.is_empty()).map(str::to_owned).collect();
+        let rule_hosts = || ingress.spec.hosts().filter(|host| !host.is_empty()).map(str::to_owned).collect();
         let (hosts, invalid_hosts): (Vec<_>, _) =
-            named.unwrap_or_else(of_rules).into_iter().partition(|host| text::is_host(host));
+            named.unwrap_or_else(rule_hosts).into_iter().partition(|host| text::is_host(host));
         let has_wildcard = ingress.has_facts && hosts.iter().any(|host| host.starts_with("*."));
         let entries = if annotated.is_some() || has_wildcard { Entries::Annotated } else { Entries::Plain };
         let secret = pair(ingress.hosts.namespace, &to_text(&tls.secret_name));

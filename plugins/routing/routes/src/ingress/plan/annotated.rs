@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use translation::{Metadata, Result, Translation, non_empty};
 
-use super::{Annotated, Context, PathTarget, Plan, PlannedPath, implicit};
+use super::{AnnotatedPlan, PathTarget, Plan, PlanContext, PlannedPath, implicit};
 use crate::{
     address_lists::{
         self,
@@ -19,12 +19,12 @@ use crate::{
         ServiceRef, Spec,
         backend::{self, Balance},
         canary::BALANCE_OPTIONS,
-        facts::Hosts,
+        facts::NamespaceHosts,
         guards,
-        marks::Marks,
+        marks::HostMarks,
         paths::{self, IngressPath},
-        references::{References, Resolved, has_endpoints},
-        summary::Summary,
+        references::{References, ResolvedReferences, has_endpoints},
+        summary::IngressSummary,
         target::{self, TargetSettings},
         variables::PolicyTexts,
     },
@@ -32,20 +32,20 @@ use crate::{
 };
 
 /// The options of an Ingress or of one of its Services, with their references.
-struct Scope {
+struct ScopedOptions {
     /// The options, with references in the place of stored address lists.
     options: Options,
     /// The options that those references have replaced.
     written_lists: Options,
     /// `None` if the paths are closed.
-    resolved: Option<Resolved>,
+    resolved: Option<ResolvedReferences>,
 }
 
 struct Planner<'a> {
     metadata: &'a Metadata,
     spec: &'a Spec,
-    hosts: &'a Hosts<'a>,
-    marks: &'a Marks,
+    hosts: &'a NamespaceHosts<'a>,
+    marks: &'a HostMarks,
     settings: &'a TargetSettings,
     balance: Balance<'a>,
     /// The hosts of the rules, and the aliases of the first.
@@ -55,44 +55,47 @@ struct Planner<'a> {
     is_protected: bool,
     checks: &'a IngressChecks,
     keeps_options: bool,
-    annotated: Annotated,
+    annotated: AnnotatedPlan,
 }
 
 pub(super) fn translate(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &Spec,
-    hosts: &Hosts<'_>,
-    context: Context,
+    hosts: &NamespaceHosts<'_>,
+    context: PlanContext,
     shares_hosts: bool,
 ) -> Result<Plan> {
     let mut summary = context.summary.unwrap_or_default();
     let overrides = overridden_options(&context.policy, &summary);
     let is_fixed = context.balance != summary.basic.as_ref().map_or(basic::DEFAULT_BALANCE, |basic| &basic.balance);
-    let mut main = Scope::new(summary.options.take().unwrap_or(summary.own), &overrides)?;
+    let mut main = ScopedOptions::new(summary.options.take().unwrap_or(summary.own), &overrides)?;
     main.options.default_backend_for_all.take_if(|_| !shares_hosts);
     let own_hosts = non_empty(spec.served_hosts()).unwrap_or(vec![String::new()]);
     let wanted = main.options.host_aliases.iter().flatten().filter(|alias| !own_hosts.contains(alias)).cloned();
-    let aliases =
-        if own_hosts.iter().any(|host| !host.is_empty()) { hosts.free(translation, wanted)? } else { Vec::new() };
+    let aliases = if own_hosts.iter().any(|host| !host.is_empty()) {
+        hosts.filter_available(translation, wanted)?
+    } else {
+        Vec::new()
+    };
     let references = References { namespace: &metadata.namespace };
     let names = [&*own_hosts, &aliases].concat();
     let is_closed = summary.closed || context.is_closed;
     let checks =
         if is_closed { None } else { IngressChecks::declare(translation, metadata, &summary.policies, &main.options)? };
-    let mut resolve = |scope: &mut Scope, is_closed: bool| -> Result<()> {
+    let mut resolve = |scope: &mut ScopedOptions, is_closed: bool| -> Result<()> {
         let Some(checks) = checks.as_ref().filter(|_| !is_closed) else { return Ok(()) };
         checks.protect_headers(translation, &mut scope.options);
         let resolved = references.resolve(translation, &scope.options, &names)?;
         if !resolved.is_closed && scope.store_lists(translation, references)? {
-            scope.resolved = Some(Resolved { checks: checks.own.clone(), ..resolved });
+            scope.resolved = Some(ResolvedReferences { checks: checks.own.clone(), ..resolved });
         }
         Ok(())
     };
     resolve(&mut main, summary.closed)?;
     let mut services = BTreeMap::new();
     for (name, service) in summary.services {
-        let mut scope = Scope::new(service.options, &overrides)?;
+        let mut scope = ScopedOptions::new(service.options, &overrides)?;
         resolve(&mut scope, service.closed)?;
         services.insert(name, scope);
     }
@@ -109,7 +112,7 @@ pub(super) fn translate(
         is_protected: summary.protected || main.resolved.is_none(),
         checks: &checks,
         keeps_options: context.keeps_options,
-        annotated: Annotated::default(),
+        annotated: AnnotatedPlan::default(),
     };
     let listed = paths::list(spec, Some(&main.options), &context.marks);
     let matches: Vec<_> = listed.iter().filter_map(|path| Some((path.host.as_deref()?, &path.matching))).collect();
@@ -132,7 +135,7 @@ pub(super) fn translate(
 }
 
 /// Returns the options for what an override of `ingress-policy` has set differently from the annotations.
-fn overridden_options(policy: &OptionMap, summary: &Summary) -> OptionMap {
+fn overridden_options(policy: &OptionMap, summary: &IngressSummary) -> OptionMap {
     let is_changed = |(field, value): &(&String, &Value)| {
         summary.basic.as_ref().and_then(|basic| basic.policy.get(*field)) != Some(value)
     };
@@ -152,9 +155,9 @@ fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     })
 }
 
-// === impl Scope ===
+// === impl ScopedOptions ===
 
-impl Scope {
+impl ScopedOptions {
     fn new(mut options: Options, overrides: &OptionMap) -> Result<Self> {
         options.set_all(overrides)?;
         Ok(Self { options, written_lists: Options::default(), resolved: None })
@@ -180,7 +183,12 @@ impl Scope {
 // === impl Planner ===
 
 impl Planner<'_> {
-    fn plan(&mut self, translation: &mut Translation, mut path: IngressPath<'_>, scope: &Scope) -> Result<PlannedPath> {
+    fn plan(
+        &mut self,
+        translation: &mut Translation,
+        mut path: IngressPath<'_>,
+        scope: &ScopedOptions,
+    ) -> Result<PlannedPath> {
         let mut target = PathTarget::default();
         let mut names = Vec::new();
         if let Some(host) = path.host.clone() {
@@ -209,24 +217,26 @@ impl Planner<'_> {
         translation: &mut Translation,
         host: &str,
         path: &IngressPath<'_>,
-        scope: &Scope,
-        resolved: &Resolved,
+        scope: &ScopedOptions,
+        resolved: &ResolvedReferences,
     ) -> Result<PathTarget> {
         let namespace = self.hosts.namespace;
         let service = ServiceRef::parse(path.backend);
         let facts = self.hosts.facts(translation, host)?;
-        let of_host = self.marks.apply(translation, host, &scope.options)?;
-        let options = of_host.as_ref().unwrap_or(&scope.options);
+        let host_options = self.marks.apply(translation, host, &scope.options)?;
+        let options = host_options.as_ref().unwrap_or(&scope.options);
         if is_on(options.server_block_closes) {
             return Ok(PathTarget::default());
         }
-        let offer = facts.canary(&path.text).filter(|_| service.is_some());
-        let offer = offer.filter(|offer| offer.is_admitted(translation, namespace, &scope.as_written(&scope.options)));
-        let mut canary = offer.map(|offer| offer.options.clone());
+        let canary_path = facts.canary(&path.text).filter(|_| service.is_some());
+        let canary_path = canary_path.filter(|canary_path| {
+            canary_path.is_protected_by_main(translation, namespace, &scope.as_written(&scope.options))
+        });
+        let mut canary = canary_path.map(|canary_path| canary_path.options.clone());
         let mut is_down = |service: &ServiceRef| {
             !is_on(options.service_upstream) && !has_endpoints(translation, namespace, &service.name)
         };
-        if is_on(options.like_nginx) && offer.is_some_and(|offer| is_down(&offer.service)) {
+        if is_on(options.like_nginx) && canary_path.is_some_and(|canary_path| is_down(&canary_path.service)) {
             // The canary keeps its backend, so that its first pod needs no reload.
             canary = Some(Options { canary_affinity: Some(false), ..Options::default() });
         }
@@ -263,15 +273,15 @@ impl Planner<'_> {
         let index = Some(intern(&mut self.annotated.targets, target));
         let options = self.keeps_options.then(|| scope.as_written(options));
         let mut planned = PathTarget { index, variant, fallback, options, ..PathTarget::default() };
-        if let Some(offer) = offer {
+        if let Some(canary_path) = canary_path {
             let mut options = scope.options.clone();
-            options.overlay(offer.options.only(|name| BALANCE_OPTIONS.contains(&name)));
-            planned.canary = Some((offer.service.clone(), self.variant(&options, resolved)));
+            options.overlay(canary_path.options.only(|name| BALANCE_OPTIONS.contains(&name)));
+            planned.canary = Some((canary_path.service.clone(), self.variant(&options, resolved)));
         }
         Ok(planned)
     }
 
-    fn variant(&mut self, options: &Options, resolved: &Resolved) -> Option<usize> {
+    fn variant(&mut self, options: &Options, resolved: &ResolvedReferences) -> Option<usize> {
         let variant = backend::variant(options, resolved.directives.as_deref(), self.balance)?;
         Some(intern(&mut self.annotated.variants, variant))
     }

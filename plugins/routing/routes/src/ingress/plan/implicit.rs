@@ -26,13 +26,13 @@ pub(super) fn take_stem(path: &mut IngressPath<'_>) -> Option<String> {
     Some(stem)
 }
 
-/// Returns the route that appends a slash to `stem`. `of_path` is the target of the path with the slash.
-pub(super) fn slash_redirect(name: &str, hosts: &[String], stem: &str, of_path: &Target) -> Value {
+/// Returns the route that appends a slash to `stem`. `path_target` is the target of the path with the slash.
+pub(super) fn slash_redirect(name: &str, hosts: &[String], stem: &str, path_target: &Target) -> Value {
     let text = format!("{}/$is_args$args", stem.replace('$', "$$"));
     let policy = Policy { rules: vec![Rule::Return { status: 301, text }], ..Policy::default() };
-    let mut target = Target { policy, guard: of_path.restricts_access(), ..Target::new(NO_BACKEND) };
-    target.filters.hsts.clone_from(&of_path.filters.hsts);
-    target.filters.nginx.clone_from(&of_path.filters.nginx);
+    let mut target = Target { policy, guard: path_target.restricts_access(), ..Target::new(NO_BACKEND) };
+    target.filters.hsts.clone_from(&path_target.filters.hsts);
+    target.filters.nginx.clone_from(&path_target.filters.nginx);
     // An exact path would win over the prefixes of other Ingresses. This is a prefix without the paths below it.
     let below = [text::normalize_path(stem), stem.to_owned()].map(|stem| format!("path-prefix.map{stem}/"));
     json!({ "name": name, "hosts": hosts, "match": { "path": stem }, "claimed": below, "targets": [target], "yields": true })

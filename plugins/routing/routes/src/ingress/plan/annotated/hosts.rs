@@ -4,7 +4,7 @@ use route_model::{PathType, Target, text};
 use serde_json::{Value, json};
 use translation::{Query, Result, Translation};
 
-use super::{Planner, Scope};
+use super::{Planner, ScopedOptions};
 use crate::{
     ingress::{certificates, guards, parent_wildcard, paths::IngressPath, plan::implicit, redirects},
     options::{HttpsRedirect, Options, is_on},
@@ -16,7 +16,7 @@ impl Planner<'_> {
         &self,
         translation: &mut Translation,
         host: &String,
-        scope: &Scope,
+        scope: &ScopedOptions,
     ) -> Result<Vec<String>> {
         let mut names = vec![host.clone()];
         if self.first_host() == Some(host) {
@@ -26,7 +26,7 @@ impl Planner<'_> {
         if self.is_protected || is_on(scope.options.like_nginx) {
             let others =
                 self.hosts.facts(translation, host)?.aliases().into_iter().filter(|alias| !names.contains(alias));
-            let others = self.hosts.free(translation, others)?;
+            let others = self.hosts.filter_available(translation, others)?;
             names.extend(others);
         }
         Ok(names)
@@ -48,7 +48,7 @@ impl Planner<'_> {
     pub(super) fn add_roots(
         &mut self,
         translation: &mut Translation,
-        main: &Scope,
+        main: &ScopedOptions,
         paths: &[IngressPath<'_>],
     ) -> Result<()> {
         let is_covered = |host: &String| {
@@ -79,14 +79,14 @@ impl Planner<'_> {
     pub(super) fn add_redirects(
         &mut self,
         translation: &mut Translation,
-        main: &Scope,
+        main: &ScopedOptions,
         paths: &[IngressPath<'_>],
     ) -> Result<()> {
         let redirects = redirects::list(&self.own_hosts, &main.options);
         let name = self.metadata.id();
         let route = |host: &str, kind: &str, target: &Target| json!({ "name": name, "shared": true, "hosts": [host], "match": { "type": kind }, "targets": [target] });
         for (source, host, target) in redirects.hosts {
-            if self.hosts.is_free(translation, &source)? {
+            if self.hosts.is_available(translation, &source)? {
                 self.annotated.routes.push(route(&source, "default", &target));
                 self.annotated.extra_hosts.insert(source, host);
             }
@@ -99,7 +99,7 @@ impl Planner<'_> {
     }
 
     /// Adds what the hosts need apart from their paths.
-    pub(super) fn finish(&mut self, translation: &mut Translation, main: &Scope) -> Result<()> {
+    pub(super) fn finish(&mut self, translation: &mut Translation, main: &ScopedOptions) -> Result<()> {
         if let Some(first) = self.first_host().cloned() {
             self.annotated.extra_hosts.extend(self.aliases.iter().map(|alias| (alias.clone(), first.clone())));
         }
@@ -108,7 +108,7 @@ impl Planner<'_> {
                 certificates::borrow(translation, self.hosts.namespace, self.spec, &self.own_hosts)?;
         }
         let hosts = self.own_hosts.iter().chain(&self.aliases).filter(|host| host.is_empty() || text::is_host(host));
-        hosts.filter(|_| self.is_protected).for_each(|host| guards::check_readings(translation, host));
+        hosts.filter(|_| self.is_protected).for_each(|host| guards::guard_all_spellings(translation, host));
         Ok(())
     }
 
