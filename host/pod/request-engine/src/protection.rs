@@ -7,7 +7,7 @@ use std::{
 };
 
 use ipnet::IpNet;
-use route_model::{Access, AddressPage, Block, ExternalAuth, ListReference, PageResult, Policy, Rule};
+use route_model::{AddressAction, AddressPage, Block, ExternalAuth, ListReference, PageResult, Policy, Rule};
 
 use crate::{
     addresses::parse_network,
@@ -58,7 +58,7 @@ impl Protection {
             let can_be_skipped = policy.satisfy_any && (has_snippet_lists || policy.auth.is_some() && !has_service);
             let has_login = !can_be_skipped && (policy.basic.is_some() || policy.api_key.is_some() || has_service);
             let can_list_admit =
-                policy.satisfy_any && policy.addresses.iter().any(|(access, _)| *access == Access::Allow);
+                policy.satisfy_any && policy.addresses.iter().any(|(access, _)| *access == AddressAction::Allow);
             if has_required_login(level) || has_login && !can_list_admit {
                 return Self::Login;
             }
@@ -121,12 +121,12 @@ impl ClientSet {
     fn with_allowed(mut self, policy: &Policy, denies_others: bool, fragment: FragmentReader<'_>) -> Option<Self> {
         for (access, list) in &policy.addresses {
             match (access, ListReference::parse(list)) {
-                (Access::Allow, _) => self = self.with(list, fragment)?,
-                (Access::Deny, None) if list == "all" => return Some(self),
-                (Access::Deny, Some(outside)) if outside.is_inverted => {
+                (AddressAction::Allow, _) => self = self.with(list, fragment)?,
+                (AddressAction::Deny, None) if list == "all" => return Some(self),
+                (AddressAction::Deny, Some(outside)) if outside.is_inverted => {
                     return self.with(&ListReference { is_inverted: false, ..outside }.to_string(), fragment);
                 }
-                (Access::Deny, _) => {}
+                (AddressAction::Deny, _) => {}
             }
         }
         denies_others.then_some(self)

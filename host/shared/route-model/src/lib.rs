@@ -30,7 +30,7 @@ pub use headers::{Header, HeaderNames, Headers, append_block, read_block, write_
 pub use levels::{Level, OuterPolicy};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
 pub use policy::{
-    Access, AccessControl, Affinity, ApiKey, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages,
+    AccessControl, AddressAction, Affinity, ApiKey, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages,
     ExternalAuth, FixedResponse, Limits, Policy, Replacement, Replacements,
 };
 pub use prefixes::can_match_path;

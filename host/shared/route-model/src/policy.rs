@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::access::Condition;
 pub use self::{
-    access::{Access, AccessControl, ApiKey, BasicAuth, ClientCertificate, ExternalAuth, Limits},
+    access::{AccessControl, AddressAction, ApiKey, BasicAuth, ClientCertificate, ExternalAuth, Limits},
     traffic::{Affinity, Canary, Destination, ErrorPages, FixedResponse, Replacement, Replacements},
 };
 use crate::{Block, Header, ListReference, Rule, text};
@@ -23,7 +23,7 @@ pub struct Policy {
     /// Lists of networks, of which the first that has the client decides. Each is `all`, networks with commas, or a
     /// [`ListReference`].
     #[serde(default, skip_serializing_if = "is_default")]
-    pub addresses: Vec<(Access, String)>,
+    pub addresses: Vec<(AddressAction, String)>,
     /// The request header that has the client's address.
     #[serde(default, skip_serializing_if = "is_default")]
     pub address_header: Option<String>,
@@ -184,7 +184,7 @@ impl Policy {
         if let Some(invalid) = networks.find(|network| !text::is_network(network)) {
             return Err(format!("`{invalid}` is not an IP address or network"));
         }
-        if matches!(self.addresses.last(), Some((Access::Allow, list)) if list != "all") {
+        if matches!(self.addresses.last(), Some((AddressAction::Allow, list)) if list != "all") {
             return Err("`addresses` admits all other clients too; end it with [\"deny\", \"all\"]".to_owned());
         }
         let names = self.request.iter().map(|[name, _]| name).chain(self.response.iter().map(|[_, name, _]| name));

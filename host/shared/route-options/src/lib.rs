@@ -17,5 +17,5 @@ pub use self::{
     key::{Class, Key, field_name, key_name},
     name::OptionName,
     native_key::{NativeKey, Syntax},
-    properties::{Access, Effect, Neutral, Role, Scope, UrlUse},
+    properties::{AccessProperty, NeutralValue, OptionEffect, OptionScope, Role, UrlUse},
 };

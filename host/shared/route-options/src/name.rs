@@ -1,6 +1,9 @@
 //! The names of the options, and their properties.
 
-use crate::{Access, Effect, Form, NativeKey, Neutral, Scope, Syntax, UrlUse, declarations::syntaxes, key_name};
+use crate::{
+    AccessProperty, Form, NativeKey, NeutralValue, OptionEffect, OptionScope, Syntax, UrlUse, declarations::syntaxes,
+    key_name,
+};
 
 /// Each property has its own function, so that a plugin links only those that it calls.
 macro_rules! option_names {
@@ -39,21 +42,21 @@ macro_rules! option_names {
                 }
             }
 
-            pub const fn access(self) -> Access {
+            pub const fn access(self) -> AccessProperty {
                 match self {
-                    $(Self::$variant => Access::$access,)*
+                    $(Self::$variant => AccessProperty::$access,)*
                 }
             }
 
-            pub const fn scope(self) -> Scope {
+            pub const fn scope(self) -> OptionScope {
                 match self {
-                    $(Self::$variant => Scope::$scope $(($replacement))?,)*
+                    $(Self::$variant => OptionScope::$scope $(($replacement))?,)*
                 }
             }
 
-            pub const fn effect(self) -> Effect {
+            pub const fn effect(self) -> OptionEffect {
                 match self {
-                    $(Self::$variant => Effect::$effect,)*
+                    $(Self::$variant => OptionEffect::$effect,)*
                 }
             }
 
@@ -63,9 +66,9 @@ macro_rules! option_names {
                 }
             }
 
-            pub const fn neutral(self) -> Neutral {
+            pub const fn neutral(self) -> NeutralValue {
                 match self {
-                    $(Self::$variant => Neutral::$neutral $(($value))?,)*
+                    $(Self::$variant => NeutralValue::$neutral $(($value))?,)*
                 }
             }
 
@@ -107,7 +110,7 @@ impl OptionName {
 
     /// Returns whether an invalid value would remove a restriction and leave the routes open.
     const fn fails_open(self) -> bool {
-        matches!(self.access(), Access::Restriction | Access::Switch)
+        matches!(self.access(), AccessProperty::Restriction | AccessProperty::Switch)
             && matches!(self.native_key(), Some(NativeKey { access: false, .. }))
     }
 }

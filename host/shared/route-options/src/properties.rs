@@ -22,7 +22,7 @@ pub enum Role {
 
 /// The [`Role`] of an option, as its declaration states it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
+pub enum AccessProperty {
     None,
     Restriction,
     Switch,
@@ -34,7 +34,7 @@ pub enum Access {
 
 /// How an option reaches a route of Gateway API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
+pub enum OptionScope {
     /// Through a RoutePolicy, if the option has a native key.
     Policy,
     /// Also through `haptic.rs/ingress-defaults`. The option must take effect on its own, and refer to no other object.
@@ -47,7 +47,7 @@ pub enum Scope {
 
 /// What an option acts on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
+pub enum OptionEffect {
     /// Any request or its response.
     Request,
     /// Only a request that reaches a backend, and so none that gets 404.
@@ -66,7 +66,7 @@ pub enum UrlUse {
 
 /// The value that has the same effect as an unset option. The converter omits it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Neutral {
+pub enum NeutralValue {
     /// Every value has an effect.
     None,
     /// `false`, 0, or an empty text, list or object.
@@ -76,9 +76,9 @@ pub enum Neutral {
     Number(u64),
 }
 
-// === impl Access ===
+// === impl AccessProperty ===
 
-impl Access {
+impl AccessProperty {
     pub const fn role(self) -> Option<Role> {
         match self {
             Self::None => None,
@@ -90,9 +90,9 @@ impl Access {
     }
 }
 
-// === impl Neutral ===
+// === impl NeutralValue ===
 
-impl Neutral {
+impl NeutralValue {
     pub fn matches(self, value: &Value) -> bool {
         match self {
             Self::None => false,

@@ -1,6 +1,6 @@
 //! Describes filters and policies in words. Header values and query strings are omitted, because they may be credentials.
 
-use route_model::{Access, Block, Check, Destination, Filters, Level, Limits, ListReference, Policy, Target};
+use route_model::{AddressAction, Block, Check, Destination, Filters, Level, Limits, ListReference, Policy, Target};
 
 #[derive(Default)]
 struct Sentences(Vec<String>);
@@ -88,7 +88,7 @@ fn describe_policy(policy: &Policy) -> Vec<String> {
     let mut all = Sentences::default();
     all.add(guards.iter().flat_map(|access| describe_policy(&access.clone().into())), |words| format!("first {words}"));
     all.add(addresses, |(access, list)| {
-        let verb = if *access == Access::Allow { "allows" } else { "denies" };
+        let verb = if *access == AddressAction::Allow { "allows" } else { "denies" };
         if list == "all" {
             format!("{verb} all other clients")
         } else if let Some(ListReference { digest, is_inverted }) = ListReference::parse(list) {

@@ -8,7 +8,7 @@ pub(crate) mod config_maps;
 #[cfg(test)]
 mod tests;
 
-use route_model::{Access, Fragments, ListReference, MAX_NETWORKS, store_networks};
+use route_model::{AddressAction, Fragments, ListReference, MAX_NETWORKS, store_networks};
 use serde_json::json;
 use translation::{Finding, Query, Reason, Result, Translation};
 
@@ -50,7 +50,7 @@ pub(crate) fn store_long(translation: &mut Translation, options: &mut Options) -
 }
 
 /// Returns the `addresses` of a policy. A client must pass each list, so that no option can widen another.
-pub(crate) fn rules(options: &Options) -> Vec<(Access, String)> {
+pub(crate) fn rules(options: &Options) -> Vec<(AddressAction, String)> {
     let mut denied = list_texts(options.deny_list.as_deref().unwrap_or_default());
     denied.extend(options.deny_list_config_map.clone());
     let mut allowed = list_texts(options.allow_list.as_deref().unwrap_or_default());
@@ -63,9 +63,9 @@ pub(crate) fn rules(options: &Options) -> Vec<(Access, String)> {
         }),
         None => {}
     }
-    let others = (!allowed.is_empty()).then(|| (Access::Deny, "all".to_owned()));
-    let denied = denied.into_iter().map(|list| (Access::Deny, list));
-    denied.chain(allowed.into_iter().map(|list| (Access::Allow, list))).chain(others).collect()
+    let others = (!allowed.is_empty()).then(|| (AddressAction::Deny, "all".to_owned()));
+    let denied = denied.into_iter().map(|list| (AddressAction::Deny, list));
+    denied.chain(allowed.into_iter().map(|list| (AddressAction::Allow, list))).chain(others).collect()
 }
 
 /// Returns one text for the networks of a list, and one for each reference. The lists of policies add up to such a mix.

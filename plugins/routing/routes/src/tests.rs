@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use haptic_plugin_sdk::testing;
-use route_options::{Access, OptionName};
+use route_options::{AccessProperty, OptionName};
 use serde_json::{Value, json};
 use translation::testing::{Translated, translate};
 
@@ -189,7 +189,7 @@ fn a_missing_secret_closes_the_path() {
 #[test]
 fn every_option_of_a_check_is_a_restriction() {
     for option in OptionName::ALL.iter().filter(|option| CheckFamily::for_option(option.as_str()).is_some()) {
-        assert_eq!(option.access(), Access::Restriction, "{option:?}");
+        assert_eq!(option.access(), AccessProperty::Restriction, "{option:?}");
     }
 }
 

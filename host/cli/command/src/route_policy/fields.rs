@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use regex::{Captures, Regex};
-use route_options::{Form, NativeKey, OptionName, Scope, Syntax, field_name};
+use route_options::{Form, NativeKey, OptionName, OptionScope, Syntax, field_name};
 use serde_json::{Value, json};
 use values::{DURATION_PATTERN, SIZE_PATTERN};
 
@@ -97,7 +97,7 @@ impl PolicyField {
         let rename = |part: &str| if is_field(part) { field_name(part) } else { part.to_owned() };
         let mut text =
             self.key.text.split('`').map(rename).collect::<Vec<_>>().join("`").replace("The lines", "The entries");
-        let is_for_ingresses = matches!(self.option.scope(), Scope::Ingress(_));
+        let is_for_ingresses = matches!(self.option.scope(), OptionScope::Ingress(_));
         if !is_for_ingresses {
             text = text.replace("Ingress", "route");
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use route_options::{Effect, OptionName, field_name};
+use route_options::{OptionEffect, OptionName, field_name};
 use serde_json::json;
 
 use crate::{
@@ -89,7 +89,7 @@ impl<'a> PolicyBuilder<'a> {
         }
         let ingress = &self.sources[source].ingress.name;
         let policies = self.by_namespace.entry(&ingress.namespace).or_default();
-        let is_shareable = !fields.keys().any(|field| field_effect(field) == Some(Effect::Stateful));
+        let is_shareable = !fields.keys().any(|field| field_effect(field) == Some(OptionEffect::Stateful));
         let fits =
             |policy: &&mut PlannedPolicy| policy.fields == fields && (is_shareable || policy.users.contains(&source));
         if let Some(policy) = policies.iter_mut().find(fits) {
@@ -120,9 +120,9 @@ fn changes_not_found(ConvertedRule { action, .. }: &ConvertedRule) -> bool {
 }
 
 fn is_for_backends(field: &str) -> bool {
-    field_effect(field) == Some(Effect::Backend)
+    field_effect(field) == Some(OptionEffect::Backend)
 }
 
-fn field_effect(field: &str) -> Option<Effect> {
+fn field_effect(field: &str) -> Option<OptionEffect> {
     OptionName::from_field(field).map(OptionName::effect)
 }

@@ -2,7 +2,7 @@
 
 use haptic_util::json::{items, text};
 use route_model::{Match, Rule, Target, regex};
-use route_options::{Access, Neutral, OptionGroup, OptionName, Role, Scope};
+use route_options::{AccessProperty, NeutralValue, OptionGroup, OptionName, OptionScope, Role};
 use serde_json::{Value, json};
 
 use super::{IngressConverter, RuleAction, filters, standard};
@@ -47,8 +47,8 @@ fn has_rewrite(target: &Target) -> bool {
 /// because it applies to every route.
 fn is_applied(name: &str) -> bool {
     match OptionName::find(name).map(OptionName::scope) {
-        Some(Scope::Applied | Scope::Ingress(_)) => true,
-        Some(Scope::Policy | Scope::Inherited) => false,
+        Some(OptionScope::Applied | OptionScope::Ingress(_)) => true,
+        Some(OptionScope::Policy | OptionScope::Inherited) => false,
         None => CONTROLLER_PARAMETERS.iter().any(|start| name.starts_with(start)) && !name.ends_with("-snippet"),
     }
 }
@@ -137,7 +137,7 @@ impl<'a> ConvertedOptions<'a> {
     fn remove_unused(&mut self, inherited: &Options) {
         self.options.retain(|name, value| {
             let option = OptionName::find(name);
-            let is_default = option.map_or(Neutral::Empty, OptionName::neutral).matches(value);
+            let is_default = option.map_or(NeutralValue::Empty, OptionName::neutral).matches(value);
             let overrides = inherited.by_name(name).is_some() && option != Some(OptionName::HttpsRedirect);
             (!is_default || overrides) && !is_applied(name)
         });
@@ -259,7 +259,7 @@ impl IngressConverter<'_> {
         let has_role = self.outline.roles.get(option).is_some_and(|role| *role != Role::Limit);
         let restricts = has_role || self.table.controls_access(option) || declared == Some(OptionName::BackendCaSecret);
         let part = format!("the option {option} with the value {value}");
-        if restricts && declared.map(OptionName::access) != Some(Access::HarmlessParameter) {
+        if restricts && declared.map(OptionName::access) != Some(AccessProperty::HarmlessParameter) {
             self.report_blocker(format!("{part}, which may restrict access"));
         } else {
             self.report_unconverted(part);

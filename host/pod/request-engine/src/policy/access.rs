@@ -7,7 +7,7 @@ use base64::{
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
 use bstr::ByteSlice as _;
-use route_model::{Access, ApiKey, BasicAuth, ClientCertificate, text};
+use route_model::{AddressAction, ApiKey, BasicAuth, ClientCertificate, text};
 use sha2::{Digest as _, Sha256};
 
 use super::{PolicyEvaluation, PolicyExit, PolicyResult};
@@ -126,7 +126,7 @@ impl PolicyEvaluation<'_> {
         if by_snippet == Some(false) && self.rules.is_in_location {
             return Err(self.reply(403));
         }
-        let own = self.level.policy.addresses.iter().map(|(access, list)| (*access == Access::Allow, list));
+        let own = self.level.policy.addresses.iter().map(|(access, list)| (*access == AddressAction::Allow, list));
         let result = if by_snippet == Some(false) {
             by_snippet
         } else {

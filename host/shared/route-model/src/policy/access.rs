@@ -13,7 +13,7 @@ pub struct AccessControl {
     /// Lists of networks, of which the first that has the client decides. Each is `all`, networks with commas, or a
     /// [`ListReference`](crate::ListReference).
     #[serde(default, skip_serializing_if = "is_default")]
-    pub addresses: Vec<(Access, String)>,
+    pub addresses: Vec<(AddressAction, String)>,
     /// The request header that has the client's address.
     #[serde(default, skip_serializing_if = "is_default")]
     pub address_header: Option<String>,
@@ -144,7 +144,7 @@ pub struct Limits {
 /// The effect of an address list on the clients in it.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Access {
+pub enum AddressAction {
     Allow,
     Deny,
 }

@@ -1,6 +1,6 @@
 //! The access control of a route: the operator's default, and annotations that haptic cannot enforce on it.
 
-use route_model::{Access as Verdict, Policy, regex};
+use route_model::{AddressAction as Verdict, Policy, regex};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use translation::{

@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use route_model::{Access, MAX_NETWORKS};
+use route_model::{AddressAction, MAX_NETWORKS};
 use serde_json::{Value, json};
 use translation::testing::{Translated, translate};
 
@@ -119,9 +119,9 @@ fn a_config_map_cannot_widen_an_allow_list() {
         ..Options::default()
     };
     let expected = [
-        (Access::Deny, format!("outside:{digest}")),
-        (Access::Allow, "::1".to_owned()),
-        (Access::Deny, "all".to_owned()),
+        (AddressAction::Deny, format!("outside:{digest}")),
+        (AddressAction::Allow, "::1".to_owned()),
+        (AddressAction::Deny, "all".to_owned()),
     ];
     assert_eq!(super::rules(&options), expected);
 }

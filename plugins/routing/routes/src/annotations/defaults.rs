@@ -1,6 +1,6 @@
 //! The setting `default_annotations`.
 
-use route_model::{Access, Policy};
+use route_model::{AddressAction, Policy};
 use route_options::OptionGroup;
 use serde::Deserialize;
 use serde_json::json;
@@ -72,7 +72,7 @@ pub(crate) fn access(
     let has_lists = address_lists::store_long(translation, &mut options)?.is_some()
         && config_maps::resolve(translation, references, &mut options, Loader::ThisUnit)?;
     let policy = if !has_lists || (options.auth_url.is_some() && resolved.auth.is_none()) {
-        Policy { addresses: vec![(Access::Deny, "all".to_owned())], ..Policy::default() }
+        Policy { addresses: vec![(AddressAction::Deny, "all".to_owned())], ..Policy::default() }
     } else {
         Some(access::build_policy(&options, resolved.auth.as_ref())?)
             .filter(Policy::restricts_access)

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use route_options::{OptionName, Scope};
+use route_options::{OptionName, OptionScope};
 use translation::{Query, Result, Translation};
 
 use super::outer::default_options;
@@ -47,6 +47,6 @@ fn read(translation: &mut Translation, table: &str) -> Result<Options> {
     let port: Option<u64> = translation.get(Query::setting("public_https_port"))?;
     options.https_redirect_port = port.filter(|port| *port != 443);
     options.overlay(default_options(translation)?);
-    options.retain(|name| OptionName::find(name).is_some_and(|option| option.scope() == Scope::Inherited));
+    options.retain(|name| OptionName::find(name).is_some_and(|option| option.scope() == OptionScope::Inherited));
     Ok(options)
 }

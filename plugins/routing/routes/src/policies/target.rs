@@ -1,7 +1,7 @@
 //! Applies policies to one backend of a rule of Gateway API.
 
 use route_model::{AccessControl, Block, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
-use route_options::{OptionGroup, OptionName, Scope};
+use route_options::{OptionGroup, OptionName, OptionScope};
 use serde_json::json;
 use translation::{
     Query, Result, Translation, distinct, pair,
@@ -342,7 +342,7 @@ impl PolicyLayers {
             own.options.request_headers.get_or_insert_default().append(&mut identity);
         }
         own.options.retain(|name| {
-            let Some(Scope::Ingress(field)) = OptionName::find(name).map(OptionName::scope) else { return true };
+            let Some(OptionScope::Ingress(field)) = OptionName::find(name).map(OptionName::scope) else { return true };
             effect.limited.push(format!("{} of a RoutePolicy, which is for Ingresses; use {field}", option_path(name)));
             false
         });
