@@ -39,7 +39,7 @@ pub struct Route {
     pub host: String,
     /// The kind of traffic.
     pub protocol: Protocol,
-    /// The requests that it takes.
+    /// The requests that it matches.
     #[serde(rename = "match")]
     pub matching: Match,
     /// The backends, with canaries and mirrors.
@@ -81,7 +81,7 @@ pub struct Owner {
     /// `None` unless Namespaces are watched.
     #[serde(default, skip_serializing_if = "is_default")]
     pub namespace_labels: Option<Metadata>,
-    /// `None` unless both of those conditions hold.
+    /// `None` unless Namespaces are watched and a validator has named annotations.
     #[serde(default, skip_serializing_if = "is_default")]
     pub namespace_annotations: Option<Metadata>,
 }
@@ -102,7 +102,7 @@ pub struct Listener {
     pub port: String,
 }
 
-/// The kind of traffic that a route takes.
+/// The kind of traffic that a route handles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Protocol {
@@ -117,7 +117,7 @@ pub enum Protocol {
     Tcp,
 }
 
-/// The requests that a route takes.
+/// The requests that a route matches.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Match {
@@ -147,7 +147,7 @@ pub enum MatchType {
     Begin,
     /// A regular expression.
     Regex,
-    /// All that no other route takes.
+    /// Every request that no other route matches.
     #[default]
     Any,
 }
@@ -192,9 +192,9 @@ pub struct Tls {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Certificate {
-    /// One that is configured for the host, and names it.
+    /// A certificate that is configured for the host, and is valid for that name.
     Own,
-    /// One that is configured for the host, but does not name it.
+    /// A certificate that is configured for the host, but is not valid for that name.
     Other,
     /// The default one.
     Default,

@@ -1,7 +1,7 @@
 //! Long address lists, which the route tables store as a search tree of fragments.
 //!
-//! A page has networks in order, or the first address and the digest of further pages. A lookup reads one page of each
-//! level, so its cost does not depend on what is cached.
+//! A leaf page has sorted networks. An index page has the first address and the digest of each of its child pages. A
+//! lookup reads one page of each level, so its cost does not depend on what is cached.
 //!
 //! The networks are sorted, and those that another one contains are dropped. A page has 2,000 to 7,000 bytes, and the
 //! form `networks:NETWORK,NETWORK` or `index:FIRST_ADDRESS=DIGEST,FIRST_ADDRESS=DIGEST`. If a page is missing, the
@@ -24,12 +24,12 @@ const MIN_PAGE_BYTES: usize = 2_000;
 /// The average number of bytes by which a page exceeds that minimum.
 const MEAN_EXTRA_BYTES: u64 = 1_500;
 
-/// The text that stands for a stored list in the `addresses` of a policy.
+/// A reference to a stored list, as it appears in the `addresses` of a policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListReference<'a> {
     /// The digest of the list's first page.
     pub digest: &'a str,
-    /// Whether it stands for all addresses that the list lacks.
+    /// Whether it matches the addresses that are not in the list.
     pub is_inverted: bool,
 }
 
@@ -44,12 +44,12 @@ enum PageEntries {
     Index(Vec<(IpAddr, String)>),
 }
 
-/// What a page knows about an address.
+/// The result of looking up an address in one page.
 #[derive(Debug, PartialEq, Eq)]
 pub enum PageResult<'a> {
     Included,
     Excluded,
-    /// The page with this digest decides.
+    /// The lookup continues in the page with this digest.
     Next(&'a str),
 }
 
@@ -93,7 +93,8 @@ pub fn store_networks<'a>(networks: impl IntoIterator<Item = &'a str>, fragments
     }
 }
 
-/// Cuts the items into pages. An item's own address decides whether it ends one, so an edit leaves other pages as they are.
+/// Splits the items into pages. A hash of an item's address decides whether the item ends a page, so editing the list
+/// changes only the pages near the edit.
 fn paginate(items: &[PageItem]) -> Vec<&[PageItem]> {
     let mut pages = Vec::new();
     let mut start = 0;
@@ -148,7 +149,7 @@ impl Display for ListReference<'_> {
 // === impl AddressPage ===
 
 impl AddressPage {
-    /// No lookup reads more pages. A list of [`MAX_NETWORKS`] has at most four levels.
+    /// The maximum number of pages that one lookup reads. A list of [`MAX_NETWORKS`] has at most four levels.
     pub const MAX_DEPTH: usize = 6;
 
     pub fn parse(text: &str) -> Option<Self> {

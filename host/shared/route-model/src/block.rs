@@ -80,7 +80,8 @@ impl Block {
         self.proxy |= proxy;
     }
 
-    /// Returns whether a restriction of `later` might not hold after [`Self::append`].
+    /// Returns whether this block's directives could keep a restriction of `later` from taking effect after
+    /// [`Self::append`].
     pub fn would_shadow(&self, later: &Self) -> bool {
         let has_new_locations = later.locations.iter().any(|location| !self.locations.contains(location));
         let proxies = |block: &Self| block.locations.iter().any(|location| location.block.proxy);

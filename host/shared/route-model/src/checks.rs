@@ -26,10 +26,10 @@ pub struct Check {
     pub name: String,
     #[serde(default, skip_serializing_if = "is_default")]
     pub reads_body: bool,
-    /// The number of bytes that it reads. The previous edition does not state it.
+    /// The number of body bytes that it reads. The previous edition does not set this field.
     #[serde(default, skip_serializing_if = "is_default")]
     pub body_bytes: u64,
-    /// Whether it also decides on a longer body.
+    /// Whether it accepts a body longer than `body_bytes`, and then reads only its start.
     #[serde(default, skip_serializing_if = "is_default")]
     pub accepts_partial_body: bool,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -77,7 +77,7 @@ pub(crate) fn parameters(checks: &[Check]) -> Vec<(&'static str, String)> {
 impl Check {
     pub const FIREWALL: &str = "firewall";
 
-    /// Returns whether an external agent decides, and not the request host.
+    /// Returns whether an external firewall agent runs this check instead of the request host.
     pub fn is_firewall(&self) -> bool {
         self.name == Self::FIREWALL
     }
@@ -105,7 +105,7 @@ impl Target {
     pub(crate) fn check_parameters(&self) -> Vec<(&'static str, String)> {
         let mut all = parameters(&self.checks);
         if !self.has_policy() {
-            // Only the scripts of a policy read headers before the checks, or copy them afterwards.
+            // Without a policy, nothing reads these headers before the checks or copies them afterwards.
             all.retain(|(name, _)| *name != "check_headers");
         } else if let Some(position) = all.iter().position(|(name, _)| name.starts_with("check_")) {
             all.insert(position, ("checks_after", self.check_level().to_string()));

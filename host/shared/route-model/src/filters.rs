@@ -82,14 +82,15 @@ filters! {
 
 impl Filters {
     pub const REDIRECT_STATUSES: [u64; 5] = [301, 302, 303, 307, 308];
-    /// HAProxy's largest timeout, which stands for none.
+    /// HAProxy's largest timeout, which means no timeout.
     pub const MAX_MILLISECONDS: u64 = (1 << 31) - 1;
     pub const MAX_RETRIES: u64 = 10;
     pub const RETRY_STATUSES: RangeInclusive<u16> = 400..=599;
     /// The defaults of nginx from which the filter `nginx` can exempt a route.
     pub const NGINX_EXCEPTIONS: [&str; 6] = ["hsts", "path", "relative", "server", "stream", "underscores"];
 
-    /// Returns the value that the filter `plain` may have, or `None` if a request without a body needs these filters.
+    /// Returns the value for the filter `plain`, which lets a request without a body skip the other filters: `any`, or
+    /// `https` if only HTTPS requests may. Returns `None` if such a request needs these filters.
     pub fn shortcut(&self) -> Option<&'static str> {
         let skippable =
             ["plain", "body", "hsts", "https", "https_port", "timeout", "tunnel", "connect", "queue", "nginx"];

@@ -18,7 +18,7 @@ use crate::{regex, text};
 
 /// The size of one entry. It fits into a runtime command for an old worker.
 pub(crate) const FRAGMENT_BYTES: usize = 7_000;
-/// Up to this size, a text stays in its place.
+/// A text of up to this size stays inline.
 const SHORT_BYTES: usize = 128;
 
 /// Entries of `routes.map`, by their key.

@@ -1,4 +1,5 @@
-//! The objects around a route, which decide on a request before it. docs/routing/route-policies.md states the order.
+//! The objects that enclose a route, such as its Gateway. Their policies run before the route's.
+//! docs/routing/route-policies.md states the order.
 //!
 //! Each such object is a *level*, and has one of the policy's first `guards`. The parameter `levels` is omitted if the
 //! order cannot affect the result, as for a Gateway's address list or JWT around a plain route. The target's other
@@ -19,9 +20,10 @@ pub struct OuterPolicy {
     /// Its header edits. An empty value removes a header.
     pub request: Vec<Header>,
     pub response: Vec<Header>,
-    /// Whether the blocks of the target's policy are its own.
+    /// Whether the nginx snippets in the target's policy belong to this object instead of the route.
     pub has_blocks: bool,
-    /// The headers that the first authentication service has set after this level, if inner objects add to that list.
+    /// The headers that are copied from the default authentication service up to this level. It is set only if objects
+    /// add names to that list.
     pub copy: Option<Vec<String>>,
 }
 
@@ -72,7 +74,8 @@ impl OuterPolicy {
             || self.checks.iter().any(|check| !check.is_firewall() && check.name != "rate-limit")
     }
 
-    /// Returns whether inner options could come before it, or read what it removes.
+    /// Returns whether it needs its own level, because the options of inner objects could otherwise run before it, or
+    /// read what it removes.
     fn needs_level(&self) -> bool {
         self.has_access_control()
             || self.copy.is_some()
@@ -98,7 +101,7 @@ impl Level {
             .map_or(0, |checks| checks.split(',').count())
     }
 
-    /// Returns whether a filter edits only the headers in one of a level's lists.
+    /// Returns whether every header in `edited` is also in `own`, a level's list of edits.
     fn covers(own: &[Header], edited: impl IntoIterator<Item = impl AsRef<str>>) -> bool {
         let folded = |name: &str| name.to_ascii_lowercase().replace('_', "-");
         let own: Vec<_> = own.iter().map(|[name, _]| folded(name)).collect();

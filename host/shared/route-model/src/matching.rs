@@ -1,4 +1,4 @@
-//! The requests that a route takes, and the map keys under which HAProxy finds it.
+//! The requests that a route matches, and the map keys under which HAProxy finds it.
 
 use serde::{Deserialize, Serialize};
 
@@ -135,7 +135,8 @@ impl Match {
         let is_optional = rest.starts_with(['?', '*', '{']) && literal.len() > 1;
         let prefix =
             if pattern::has_alternatives(path) { "/" } else { &literal[..literal.len() - usize::from(is_optional)] };
-        // A pattern that takes all of its prefix also claims the plain path, so that the older route keeps it.
+        // A pattern that matches everything below its prefix also claims the plain path. It then conflicts with a plain
+        // route for that path, and the older route wins.
         let is_anything = |text: &str| [".*", "(.*)"].contains(&text);
         let after_segment = rest.strip_prefix("(/|$)").or(rest.strip_prefix("($|/)"));
         let tail = rest.strip_prefix('?').unwrap_or(rest);
@@ -153,7 +154,7 @@ impl Match {
         self.tests.iter().find(|test| (test.0, test.2) == (Subject::Path, Operator::Matches)).map(|test| &*test.3)
     }
 
-    /// Returns the prefixes from which the path pattern can take requests. Each ends with `/`.
+    /// Returns the path prefixes that the path pattern spells out, and below which it can match. Each ends with `/`.
     pub fn named_prefixes(&self) -> Vec<String> {
         self.path_pattern().filter(|_| self.path == "/").map(prefixes::from_pattern).unwrap_or_default()
     }
@@ -207,7 +208,8 @@ impl Lookup {
         Self { path: text::normalize_path(&self.path), ..self }
     }
 
-    /// Returns the names of the entries that several patterns of one object may have in common.
+    /// Returns identifiers for the map entries that several patterns of one object could share. Only the first such
+    /// pattern declares each entry.
     pub fn claims(&self) -> Vec<String> {
         let Some(pattern) = &self.pattern else { return Vec::new() };
         let plain = self.keys().into_iter().map(|(map, key)| format!("{map}{key}"));

@@ -20,14 +20,15 @@ pub struct Policy {
     /// The access control of enclosing objects, the outermost first.
     #[serde(default, skip_serializing_if = "is_default")]
     pub guards: Vec<AccessControl>,
-    /// Lists of networks, of which the first that has the client decides. Each is `all`, networks with commas, or a
-    /// [`ListReference`].
+    /// Address lists in order. The first list that contains the client allows or denies it. Each list is `all`,
+    /// comma-separated networks, or a [`ListReference`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub addresses: Vec<(AddressAction, String)>,
-    /// The request header that has the client's address.
+    /// The request header from which the client's address is read. Without `trusted_proxies`, any peer can set it. With
+    /// them, the default is `X-Forwarded-For`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub address_header: Option<String>,
-    /// The networks, with commas, whose peers may name the client in a header.
+    /// The comma-separated networks of the proxies that may supply the client's address and `X-Forwarded-Proto`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub trusted_proxies: Option<String>,
     /// A password check.
@@ -60,28 +61,32 @@ pub struct Policy {
     /// The rules that options produce, such as a redirect.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rules: Vec<Rule>,
-    /// The regular expression of the path, whose groups are `$1` to `$9`.
+    /// The route's path pattern. The engine matches it again on the decoded path to set `$1` to `$9`, and responds with
+    /// 400 if it does not match.
     #[serde(default, skip_serializing_if = "is_default")]
     pub pattern: Option<String>,
-    /// The path that the backend gets. It may contain variables.
+    /// The route's own path, or the literal start of its pattern. It is set only with snippets. A prefix `location` of
+    /// `server` must be at least this long to win over the route, and a rewritten path that no longer starts with it
+    /// has left the route.
     #[serde(default, skip_serializing_if = "is_default")]
     pub path: Option<String>,
-    /// Replacements in the path.
+    /// Rewrites of the path, in order. If a pattern matches, its text replaces the whole path.
     #[serde(default, skip_serializing_if = "is_default")]
     pub replace_path: Vec<Replacement>,
     /// Whether only the first matching item of `replace_path` applies.
     #[serde(default, skip_serializing_if = "is_default")]
     pub replace_once: bool,
-    /// Whether the backend gets the path as the client has spelled it.
+    /// Whether the backend gets the path as the client sent it, instead of the normalized one. The engine ignores this
+    /// for a spelling that could bypass access control.
     #[serde(default, skip_serializing_if = "is_default")]
     pub preserve_path: bool,
     /// The response that HAProxy sends in place of the backend.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fixed_response: Option<FixedResponse>,
-    /// The request headers to set.
+    /// The request headers to set. A value may contain variables, and an empty one removes the header.
     #[serde(default, skip_serializing_if = "is_default")]
     pub request: Vec<Header>,
-    /// The edits of response headers: the operation, the name and the value.
+    /// The edits of response headers: the operation (`set`, `add`, `always` or `hide`), the name and the value.
     #[serde(default, skip_serializing_if = "is_default")]
     pub response: Vec<[String; 3]>,
     /// The edits of redirects and cookies in a response.
@@ -96,7 +101,8 @@ pub struct Policy {
     /// The text whose hash selects the server. It may contain variables.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hash: Option<String>,
-    /// The receiver of a copy of each request.
+    /// The host, path and body of mirrored requests. The filter `mirror` selects the backend and the share of requests,
+    /// and nothing is mirrored without it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub mirror: Option<Destination>,
     /// The source of error pages.
@@ -117,7 +123,8 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 // === impl Policy ===
 
 impl Policy {
-    /// Returns whether the policy has no effect. An empty item of `guards` only marks the place of the checks.
+    /// Returns whether the policy has no effect. Empty items of `guards` do not count, because they only record the
+    /// level at which checks run.
     pub fn is_empty(&self) -> bool {
         *self == Self { guards: vec![AccessControl::default(); self.guards.len()], ..Self::default() }
     }

@@ -1,4 +1,4 @@
-//! The prefixes of whole segments that a path pattern names.
+//! Finds the prefixes of whole segments that a path pattern spells out. The pattern is said to *name* them.
 //!
 //! | Pattern | Prefixes |
 //! |---|---|

@@ -56,7 +56,7 @@ pub struct Route {
     /// Whether other objects of the namespace may declare the same route. Its targets then name only the namespace.
     #[serde(default)]
     pub shared: bool,
-    /// The [`Lookup::claims`] that earlier routes of the same object have.
+    /// The [`Lookup::claims`] of the same object's earlier routes. This route does not declare those entries again.
     #[serde(default)]
     pub claimed: Vec<String>,
     /// Whether any other route with the same host and path wins, without a finding. On a listener, the route
@@ -101,7 +101,8 @@ pub struct Candidate {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<[i64; 1]>,
     pub shadowed_by_guards: bool,
-    /// A text that is equal for candidates with the same tests. `None` if the candidate is meant to lose to those.
+    /// An identifier that is equal for candidates with the same tests. `None` if this candidate is meant to lose to
+    /// such a candidate, which is then not a conflict.
     pub condition: Option<String>,
 }
 
@@ -126,12 +127,13 @@ impl Route {
         Ok(())
     }
 
-    /// Returns whether the route would be served without some of its parts if `route-policies` were not loaded.
+    /// Returns whether a part of the route has no effect unless the library `route-policies` is loaded.
     pub fn needs_policy_rules(&self) -> bool {
         self.targets.iter().any(Target::needs_policy_rules)
     }
 
-    /// Returns whether the name of its backend is all that HAProxy must know of the route.
+    /// Returns whether the route is only a host, a plain path and a backend, so that its map value can be the backend's
+    /// name.
     pub fn is_plain(&self) -> bool {
         let is_bare = |target: &Target| *target == Target { weight: target.weight, ..Target::new(&target.backend) };
         self.listener.is_none()
@@ -226,7 +228,8 @@ impl Route {
             _ if self.name.is_empty() => "a route with filters, a policy, tests or a pattern needs a name",
             Some(_) if !is_plain => "a route on a listener needs the type exact or prefix; use a test for a regex",
             None if self.name.matches('/').count() != 1 => "a route's name must be NAMESPACE/NAME",
-            // The lookup of a path's other readings does not evaluate tests and weights in these maps.
+            // When the engine looks up the other ways in which a backend could interpret a path, it does not evaluate
+            // tests and weights in these maps.
             None if is_conditional && self.targets.iter().any(Target::restricts_access) => {
                 "a route with access control needs a listener for tests or several targets"
             }
@@ -261,7 +264,7 @@ impl Route {
             targets = self.weighted(self.encode_targets(lookup, &mut |value| fragments.shorten(value)));
         }
         if targets.len() > INLINE_TARGET_BYTES {
-            // The tests need the name, because their time is charged to its namespace.
+            // The route's name stays inline, because the time spent on the tests is charged to its namespace.
             targets = format!("{}|{}", fragments.shorten(targets), text::encode(&self.name, "/"));
         }
         Ok((tests, targets))

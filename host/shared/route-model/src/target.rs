@@ -30,7 +30,8 @@ pub struct Target {
     /// The number of the item of `guards` that the first check belongs to. `None` if it belongs to the route itself.
     #[serde(default, skip_serializing_if = "is_default")]
     pub checks_after: Option<usize>,
-    /// What the objects of the first items of `guards` do besides their access control.
+    /// The filters, checks and header edits of the enclosing objects. Each belongs to the item of `guards` at the same
+    /// position.
     #[serde(default, skip_serializing_if = "is_default")]
     pub levels: Vec<Level>,
     /// Whether access is restricted by something other than the policy, such as a rule in the backend.

@@ -1,4 +1,4 @@
-//! The forms of annotation values.
+//! The forms of annotation values. A form is a value type with its syntax, such as a duration or a list of networks.
 
 use serde::{Deserialize, Serialize};
 

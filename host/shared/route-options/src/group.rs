@@ -2,7 +2,8 @@
 
 use crate::OptionName;
 
-/// The options of one feature. The name decides, because a table may set options that are not declared.
+/// The options of one feature. An option's name prefix decides its group, because a table may set options that are not
+/// declared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionGroup {
     /// `auth-url` and its parameters.

@@ -21,7 +21,7 @@ use serde_json::{Map, Value};
 
 use crate::FormName;
 
-/// A row of any table.
+/// The definition of one annotation key, in the native table or in that of another controller.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Key {
@@ -41,7 +41,7 @@ pub struct Key {
     pub service: Value,
 }
 
-/// The support for a key.
+/// The degree to which haptic supports a key.
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Class {

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The part that an option has in access control. Each object enforces such options on its own.
+/// The role of an option in access control. Each object enforces such options on its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
     /// It can deny a client merely by being set.
@@ -27,7 +27,7 @@ pub enum AccessProperty {
     Restriction,
     Switch,
     Parameter,
-    /// A parameter whose loss admits nobody, so that an Ingress can be converted without it.
+    /// A parameter that can be dropped without admitting more clients, so an Ingress can be converted without it.
     HarmlessParameter,
     Limit,
 }
@@ -39,7 +39,8 @@ pub enum OptionScope {
     Policy,
     /// Also through `haptic.rs/ingress-defaults`. The option must take effect on its own, and refer to no other object.
     Inherited,
-    /// It has already shaped the hosts, matches, backends or targets that the converter reads, or every route gets it.
+    /// It needs no conversion. It is already reflected in the hosts, matches, backends or targets that the converter
+    /// reads, or it applies to every route.
     Applied,
     /// Not at all. The text names what Gateway API has instead.
     Ingress(&'static str),
@@ -50,7 +51,7 @@ pub enum OptionScope {
 pub enum OptionEffect {
     /// Any request or its response.
     Request,
-    /// Only a request that reaches a backend, and so none that gets 404.
+    /// Only requests that reach a backend, so not those that get 404.
     Backend,
     /// Sessions, counters or state that belong to its policy, which converted Ingresses therefore do not share.
     Stateful,

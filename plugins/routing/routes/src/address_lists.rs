@@ -68,7 +68,8 @@ pub(crate) fn rules(options: &Options) -> Vec<(AddressAction, String)> {
     denied.chain(allowed.into_iter().map(|list| (AddressAction::Allow, list))).chain(others).collect()
 }
 
-/// Returns one text for the networks of a list, and one for each reference. The lists of policies add up to such a mix.
+/// Returns one text for all inline networks of a list, and one for each reference. A list has both after several
+/// policies are merged.
 fn list_texts(list: &[String]) -> Vec<String> {
     let (references, networks): (Vec<&str>, Vec<&str>) =
         list.iter().map(String::as_str).partition(|item| ListReference::parse(item).is_some());

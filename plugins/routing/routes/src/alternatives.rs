@@ -1,6 +1,7 @@
-//! Warns where a client can choose between ways of access, and one of them requires less than its author may expect.
+//! Warns if a client can choose between access methods, and one of them is weaker than the user may expect.
 //!
-//! There are two such choices: a token or a login, and the ways of `satisfy: any`. All other access control adds up.
+//! A client can choose between a bearer token and an OIDC login, and among the methods of `satisfy: any`. It must pass
+//! all other access control.
 
 pub(crate) mod satisfy;
 #[cfg(test)]
@@ -11,7 +12,7 @@ use translation::{Finding, Reason, Translation};
 
 use crate::{annotations::fields, options::Options};
 
-/// The place in which a user has written options.
+/// The notation in which the user has written the options. Findings use the same one.
 #[derive(Clone, Copy)]
 pub(crate) enum Notation {
     Annotations,

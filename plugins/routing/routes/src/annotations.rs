@@ -1,4 +1,5 @@
-//! Reads annotations into options: which table has a key, which table wins, and how defaults apply.
+//! Parses annotations into options. A *table* lists the annotation keys of one controller, and maps them to options.
+//! This module selects the table for each key, resolves conflicts between tables, and applies the defaults.
 //!
 //! Each value becomes a field of `Options` as soon as its key is read. Defaults, policies and canaries are combined on
 //! those fields. JSON is only the form in which options pass between units.
@@ -43,7 +44,7 @@ use crate::{
     },
 };
 
-/// The option to which every table adds. For all others, the table of the lowest rank wins.
+/// The option whose values from all tables are concatenated. For all others, the table of the lowest rank wins.
 const CUMULATIVE: &str = "deny-list";
 
 pub(crate) struct AnnotationInput {
@@ -66,7 +67,7 @@ pub(crate) enum Origin {
     Defaults,
     /// The fields of a RoutePolicy, as native annotations.
     Policy,
-    /// An Ingress, with these keys of a Service laid over its own.
+    /// An Ingress whose annotations are overridden by these keys of a Service.
     Service {
         name: String,
         keys: Vec<String>,
@@ -112,7 +113,7 @@ pub(crate) struct OptionSummary {
     pub(crate) protection: Options,
 }
 
-/// What the tables have found so far.
+/// The results of the tables that have been read so far.
 #[derive(Default)]
 struct ParseProgress {
     parsed: ParsedAnnotations,
@@ -199,7 +200,8 @@ impl AnnotationInput {
 // === impl ParsedAnnotations ===
 
 impl ParsedAnnotations {
-    /// Closes the routes if an option of a check lacks another. An invalid option has its own finding.
+    /// Closes the routes if the options of a request check are incomplete or contradictory. It adds no finding if an
+    /// invalid option has already closed them.
     fn check_completeness(&mut self, input: &AnnotationInput) {
         let label = |option: &str| match input.origin {
             Origin::Policy => fields::option_path(option),
@@ -213,7 +215,7 @@ impl ParsedAnnotations {
         self.summary.closed = true;
     }
 
-    /// Reports the native options for CORS if nothing turns it on or off.
+    /// Warns about `haptic.rs/cors-*` annotations if the option `cors` is not set.
     fn check_cors(&mut self, input: &AnnotationInput) {
         let is_unset = input.origin == Origin::Ingress
             && self.summary.options.as_ref().is_some_and(|options| options.cors.is_none());
@@ -241,7 +243,8 @@ impl ParsedAnnotations {
 // === impl OptionSummary ===
 
 impl OptionSummary {
-    /// Lays over each other the controller's defaults, the operator's settings and annotations, and the own options.
+    /// Computes the effective options. In rising precedence, they come from the controller's defaults, the operator's
+    /// settings, `default_annotations`, and the object itself.
     fn apply_defaults(
         &mut self,
         input: &AnnotationInput,

@@ -52,7 +52,7 @@ pub(crate) struct Backend {
     pub(crate) rules: Option<Box<Options>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) directives: Option<String>,
-    /// Whether the only server is the Service's own address.
+    /// Whether the only server is the Service's cluster IP.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_upstream: bool,
     /// Whether `port` may also be a target port, as in ingress-nginx.

@@ -26,7 +26,8 @@ use crate::{
 /// The collection with the checks of the setting `default_annotations`. It is empty if they cannot be enforced.
 const DEFAULTS: &str = "_default-checks";
 
-/// The options that one policy of an object sets as a whole.
+/// A group of check options. A policy that sets one of them replaces the whole group from other policies of the same
+/// object.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum CheckFamily {
     Limit,

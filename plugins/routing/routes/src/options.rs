@@ -205,7 +205,7 @@ impl Options {
         }
     }
 
-    /// Returns a copy with only some options.
+    /// Returns a copy with only the options whose names `keep` accepts.
     pub(crate) fn only(&self, keep: impl FnMut(&str) -> bool) -> Self {
         let mut selected = self.clone();
         selected.retain(keep);

@@ -85,7 +85,7 @@ struct TargetRef {
     section_name: String,
 }
 
-/// Emits what a policy sets.
+/// Parses a RoutePolicy, resolves its references, and emits the result.
 pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
     let (parsed, findings) = translation
@@ -122,7 +122,8 @@ impl ParsedPolicy {
         settings: Option<AnnotationSettings>,
     ) -> Result<Self> {
         let Some(settings) = settings else {
-            // The policy may be meant for another installation, so only its status reports this, once it has a route.
+            // The policy may be meant for another installation, so there is no finding here. Its status reports the
+            // missing library once a route uses the policy.
             return Ok(Self { is_closed: true, lacks_library: true, ..Self::default() });
         };
         let mut given: OptionMap = parse::<Option<_>>(spec)?.unwrap_or_default();

@@ -28,7 +28,8 @@ struct Declaration(Box<RawValue>, bool, Support, #[serde(default)] TableFormat);
 
 #[derive(Serialize)]
 pub(crate) struct DeclaredEntries {
-    /// The entries of the route, or after a problem those that close it. `None` if its requests are unknown.
+    /// The entries of the route. If it is invalid, these are the entries that close it, or `None` if its hosts or match
+    /// are invalid too.
     route: Option<RouteEntries>,
     problem: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Finds the logins that cannot finish, because no route with the login gets the request for their redirect path.
+//! Finds the OIDC logins that cannot finish, because their redirect path is routed to a route without that login.
 
 use std::collections::BTreeSet;
 
@@ -48,7 +48,8 @@ pub fn uncovered(path: &str) -> Finding {
     Finding::warning(Reason::InvalidValue, message, hint)
 }
 
-/// Returns the length of the most specific match for a path. One that no prefix can beat has the greatest length.
+/// Returns the length of the most specific match for a path. An exact or regex match counts as longer than the path,
+/// because no prefix can win over it.
 pub fn match_length<'a>(matches: impl IntoIterator<Item = &'a Match>, path: &str) -> Option<usize> {
     let length = |matching: &Match| match matching.kind {
         PathType::Prefix | PathType::Begin => matching.path.trim_end_matches('/').len(),
@@ -61,13 +62,13 @@ pub fn match_length<'a>(matches: impl IntoIterator<Item = &'a Match>, path: &str
 // === impl Callback ===
 
 impl Callback {
-    /// Returns the collection with the length of each path that takes a login's redirect path. The one of Ingresses is
-    /// read before routes are rendered.
+    /// Returns the collection that records the length of each match for a login's redirect path. Ingresses have their
+    /// own, because it is read before Gateway API routes are rendered.
     fn collection(&self) -> &'static str {
         if self.listener.is_some() { "_route-callback-lengths" } else { "_ingress-callback-lengths" }
     }
 
-    /// Records that a route with the login takes the path, with a [`match_length`].
+    /// Records that a route with the login matches the redirect path. `length` comes from [`match_length`].
     pub fn cover(&self, translation: &mut Translation, length: usize) {
         translation.emit(
             self.collection(),
@@ -76,7 +77,8 @@ impl Callback {
         );
     }
 
-    /// Warns while a more specific route exists than those with the login. It runs in a later unit than [`Self::cover`].
+    /// Warns if a route without the login matches the redirect path more specifically than all routes with it. It must
+    /// run in a later unit than [`Self::cover`].
     pub fn report_if_taken(&self, translation: &mut Translation) -> Result<()> {
         let Self { login, listener, host, path } = self;
         let key = json!([login, listener.as_deref().unwrap_or_default(), host]);

@@ -77,7 +77,7 @@ impl Translation {
         self.call("on_failure", Value::Null, json!({ "render": null }));
     }
 
-    /// Makes the map entries that `declare` adds hold only if the unit fails.
+    /// Makes the map entries that `declare` adds take effect only if the unit fails.
     pub fn on_failure(&mut self, declare: impl FnOnce(&mut Self)) {
         let first = self.calls.len();
         declare(self);

@@ -1,7 +1,8 @@
 //! The protocol between the templates of the bundled libraries and the filters that translate objects for them.
 //!
-//! A filter is pure, so it cannot read an object or declare anything. It returns the lookups that it lacks instead. The
-//! function `translate` performs them and calls the filter again, until it returns a value and the calls to make.
+//! A filter is pure, so it cannot read an object or declare anything. Instead, it returns the lookups that it still
+//! needs. The template function `translate` performs them and calls the filter again. The final call returns a value,
+//! and a list of template functions to call.
 #![forbid(unsafe_code)]
 
 pub mod callbacks;
@@ -36,7 +37,7 @@ pub struct Translation {
     is_second_edition: bool,
 }
 
-/// The value of a translating filter, as a map or as a list.
+/// The argument of a translating filter: its input, and the results of the lookups so far. It is a map or a list.
 #[derive(Deserialize)]
 struct TranslationRequest<I> {
     input: I,
@@ -109,7 +110,7 @@ pub fn parse<T: DeserializeOwned>(value: &Value) -> std::result::Result<T, Strin
     T::deserialize(value).map_err(|error| error.to_string())
 }
 
-/// Returns the first of each text, ignoring case.
+/// Removes duplicates, ignoring case. The first occurrence stays.
 pub fn distinct(mut texts: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     texts.retain(|text| seen.insert(text.to_ascii_lowercase()));

@@ -122,7 +122,7 @@ impl Query {
         Self::new("yaml", field, json!([text]))
     }
 
-    /// Requests the annotation tables with the rows of these names.
+    /// Requests the annotation tables, reduced to the rows for these key names.
     pub fn tables(names: &[String]) -> Self {
         Self::new("tables", "", json!(names))
     }
@@ -166,7 +166,7 @@ impl Translation {
         }
     }
 
-    /// Stops the attempt if a lookup is missing, because the next steps must not run on a guess.
+    /// Stops the attempt if a lookup has no result yet, so that the next steps do not run on placeholder values.
     pub fn wait(&self) -> Result<()> {
         if self.missing.is_empty() { Ok(()) } else { Err(Stop::Waiting) }
     }

@@ -45,7 +45,7 @@ pub struct PolicyRequest {
     #[serde(default)]
     pub has_default_checks: bool,
     pub ingress_defaults: Option<IngressDefaults>,
-    /// The options that the rule's own fields stand for.
+    /// The options that are equivalent to fields of the rule itself.
     pub options: Map<String, Value>,
     pub filters: Filters,
     pub matches: Vec<Match>,
@@ -86,7 +86,7 @@ pub struct Effect {
     pub fallback: Option<String>,
     /// Why the requests must be rejected.
     pub closed: Option<String>,
-    /// The settings without which the requests are served.
+    /// Descriptions of the settings that have no effect. The requests are still served.
     pub limited: Vec<String>,
     /// Whether the route's own policies restrict access.
     pub is_restricted: bool,

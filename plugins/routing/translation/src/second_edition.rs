@@ -10,7 +10,8 @@ pub(crate) fn is_caller(value: &str) -> bool {
 }
 
 impl Translation {
-    /// Returns whether an override lacks a feature, because no template whose name starts with `name` matches.
+    /// Returns whether a user's override of a template lacks a feature. That is the case in the second edition if no
+    /// template whose name starts with `name` matches `pattern`.
     pub fn is_overridden(&mut self, name: &str, pattern: &str) -> Result<bool> {
         if !self.is_second_edition {
             return Ok(false);

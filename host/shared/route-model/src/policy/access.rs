@@ -10,14 +10,15 @@ use crate::{Block, Header};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessControl {
-    /// Lists of networks, of which the first that has the client decides. Each is `all`, networks with commas, or a
-    /// [`ListReference`](crate::ListReference).
+    /// Address lists in order. The first list that contains the client allows or denies it. Each list is `all`,
+    /// comma-separated networks, or a [`ListReference`](crate::ListReference).
     #[serde(default, skip_serializing_if = "is_default")]
     pub addresses: Vec<(AddressAction, String)>,
-    /// The request header that has the client's address.
+    /// The request header from which the client's address is read. Without `trusted_proxies`, any peer can set it. With
+    /// them, the default is `X-Forwarded-For`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub address_header: Option<String>,
-    /// The networks, with commas, whose peers may name the client in a header.
+    /// The comma-separated networks of the proxies that may supply the client's address and `X-Forwarded-Proto`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub trusted_proxies: Option<String>,
     /// A password check.
@@ -44,7 +45,7 @@ pub struct AccessControl {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BasicAuth {
-    /// The name of the list of users.
+    /// `NAMESPACE/NAME:FORMAT` of the Secret, which is the prefix of its users' keys in `credentials.map`.
     pub secret: String,
     /// The realm of the challenge.
     pub realm: String,
@@ -57,9 +58,9 @@ pub struct BasicAuth {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ApiKey {
-    /// The name of the list of keys.
+    /// `NAMESPACE/NAME:keys` for the Secret, which is the prefix of its entries in `credentials.map`.
     pub secret: String,
-    /// The request header that has the key.
+    /// The request header that carries the key. It is removed before the request is forwarded.
     pub header: String,
     /// The request header that gets the name of the key.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -73,13 +74,13 @@ pub struct ApiKey {
 pub struct ExternalAuth {
     /// The receiver of the subrequest.
     pub destination: Destination,
-    /// The method of the subrequest.
+    /// The method of the subrequest, by default `GET`. It is ignored if `only` is set.
     #[serde(default, skip_serializing_if = "is_default")]
     pub method: Option<String>,
-    /// The URL to which a client without credentials is redirected.
+    /// The URL to which the client is redirected instead of getting 401. It may contain variables.
     #[serde(default, skip_serializing_if = "is_default")]
     pub signin: Option<String>,
-    /// The headers of the service's response that the backend gets.
+    /// The headers that are copied from the service's response to the request. A name may end with `*`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub copy: Option<Vec<String>>,
     /// The headers to set on the subrequest.
@@ -88,22 +89,25 @@ pub struct ExternalAuth {
     /// The directives of an nginx snippet for the subrequest.
     #[serde(default, skip_serializing_if = "is_default")]
     pub block: Option<Block>,
-    /// Whether the client gets the service's cookies also with a backend's error.
+    /// Whether the service's `Set-Cookie` headers are also added to error responses.
     #[serde(default, skip_serializing_if = "is_default")]
     pub always_set_cookie: bool,
     /// Whether the client gets the service's redirects.
     #[serde(default, skip_serializing_if = "is_default")]
     pub redirects: bool,
-    /// Whether every status other than 2xx is a denial, and none is an error.
+    /// Whether the client gets 401 for every status other than 2xx. Otherwise, 401 and 403 are passed on, and other
+    /// statuses become 500. `relay` and `redirects` take precedence.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fail_any: bool,
     /// Whether the client gets the service's own response after a denial.
     #[serde(default, skip_serializing_if = "is_default")]
     pub relay: bool,
-    /// The start of the paths that skip the service.
+    /// A path prefix for which the service is not called.
     #[serde(default, skip_serializing_if = "is_default")]
     pub exempt: Option<String>,
-    /// The request headers that the service gets. Without it, the service gets all.
+    /// Selects Gateway API's external authorization. The service then gets the request's own method and only these
+    /// headers, and only the status 200 admits the request. Without it, the service gets all but the hop-by-hop
+    /// headers.
     #[serde(default, skip_serializing_if = "is_default")]
     pub only: Option<Vec<String>>,
 }
@@ -112,14 +116,15 @@ pub struct ExternalAuth {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientCertificate {
-    /// The CA that must have issued it. Empty for the validation of the listener.
+    /// The Secret of the CA that must have issued it. If it is empty, the listener's own verification counts.
     pub ca: String,
     /// Whether a request without a valid certificate is denied.
     pub required: bool,
-    /// The URL to which a denied client is redirected.
+    /// The URL to which a client without a required certificate is redirected. Without it, the client gets 400.
     #[serde(default, skip_serializing_if = "is_default")]
     pub error_page: Option<String>,
-    /// A regular expression that the subject must match.
+    /// A regular expression that the subject must match, or the client gets 403. Without a verified certificate, the
+    /// subject is empty.
     #[serde(default, skip_serializing_if = "is_default")]
     pub subject: Option<String>,
 }
@@ -130,13 +135,14 @@ pub struct ClientCertificate {
 pub struct Limits {
     /// The status of a request over a limit.
     pub status: u64,
-    /// Rate limits as `MICROSECONDS:BURST`, with commas.
+    /// Comma-separated rate limits, each as `MICROSECONDS:BURST`: the interval between requests, and how many further
+    /// requests may come at once.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rates: Option<String>,
     /// The number of concurrent requests, or 0 for no limit.
     #[serde(default, skip_serializing_if = "is_default")]
     pub connections: u64,
-    /// The networks without limits, with commas.
+    /// The comma-separated networks to which the limits do not apply.
     #[serde(default, skip_serializing_if = "is_default")]
     pub exempt: Option<String>,
 }

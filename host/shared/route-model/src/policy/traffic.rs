@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::is_default;
 
-/// A regular expression, and the text that replaces a match.
+/// A regular expression, and the text that replaces the whole value if it matches. The text may use `$1` to `$9` and
+/// variables.
 pub type Replacement = [String; 2];
 
 /// A response that needs no backend.
@@ -21,11 +22,11 @@ pub struct FixedResponse {
     pub content_type: Option<String>,
 }
 
-/// The edits of a response's redirects and cookies.
+/// The edits of a response's redirects and cookies. In each list, only the first matching replacement applies.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Replacements {
-    /// The replacements in the URL of a redirect.
+    /// The replacements for the URL in the headers `Location` and `Refresh`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub location: Vec<Replacement>,
     /// The replacements in the path of a cookie.
@@ -43,25 +44,27 @@ pub struct Replacements {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Canary {
-    /// Its name.
+    /// The name of the HAProxy backend.
     pub backend: String,
-    /// Its share of `total`.
+    /// The canary gets `weight` out of `total` requests, among those for which neither `header` nor `cookie` decides.
     pub weight: u64,
-    /// The sum of both weights.
+    /// The denominator of `weight`.
     pub total: u64,
-    /// The request header that selects a backend.
+    /// The request header that selects a backend. Without `value` and `pattern`, `always` selects the canary and
+    /// `never` the main backend.
     #[serde(default, skip_serializing_if = "is_default")]
     pub header: Option<String>,
     /// The value of `header` that selects the canary.
     #[serde(default, skip_serializing_if = "is_default")]
     pub value: Option<String>,
-    /// A regular expression for such values.
+    /// A regular expression for the values of `header` that select the canary. It is ignored if `value` is set.
     #[serde(default, skip_serializing_if = "is_default")]
     pub pattern: Option<String>,
-    /// The cookie that selects a backend.
+    /// The cookie that selects a backend with the value `always` or `never`, unless `header` has decided.
     #[serde(default, skip_serializing_if = "is_default")]
     pub cookie: Option<String>,
-    /// Whether a session stays with the backend that it has.
+    /// Whether a client whose affinity cookie names the canary stays there. A client whose cookie names the main
+    /// backend always stays.
     #[serde(default, skip_serializing_if = "is_default")]
     pub sticky: bool,
 }
@@ -74,13 +77,13 @@ pub struct Affinity {
     pub name: String,
     /// The attributes that follow its value.
     pub attributes: String,
-    /// Whether it has the attribute `Secure`.
+    /// Whether it has the attribute `Secure` on plain HTTP too. On HTTPS, it always does.
     #[serde(default, skip_serializing_if = "is_default")]
     pub secure: bool,
-    /// Whether a response that sets it must not be cached.
+    /// Whether a response that sets it gets `Cache-Control: private`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub private: bool,
-    /// The backends of a split route, each with its mark in the cookie.
+    /// For a rule with weighted backends: the tag in the cookie and the name of each backend.
     #[serde(default, skip_serializing_if = "is_default")]
     pub backends: Vec<[String; 2]>,
 }
@@ -91,9 +94,9 @@ pub struct Affinity {
 pub struct Destination {
     /// The backend that connects to it.
     pub backend: String,
-    /// The value of `Host`.
+    /// The value of `Host`, unless the request already has that header. It may contain variables.
     pub host: String,
-    /// The path and the query.
+    /// The path and the query. They may contain variables.
     pub path: String,
     /// The host name to resolve, if the backend has no fixed servers.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -101,10 +104,10 @@ pub struct Destination {
     /// The port for that name or address.
     #[serde(default, skip_serializing_if = "is_default")]
     pub port: u64,
-    /// The IP address, if the URL has one.
+    /// The IP address to use instead of resolving `name`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub address: Option<String>,
-    /// The option that decides whether it gets the request body.
+    /// Only for mirrors: an empty text omits the request body. Any other value, or `None`, keeps it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub body: Option<String>,
 }
@@ -113,12 +116,12 @@ pub struct Destination {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ErrorPages {
-    /// The statuses whose responses are replaced.
+    /// The backend's statuses whose responses are replaced, separated by spaces.
     pub statuses: String,
-    /// The name of the route's Service, which the request for the page includes.
+    /// The name of the route's own Service, which is sent as `X-Service-Name`.
     pub service: String,
-    /// The port of that Service.
+    /// The port of that Service, which is sent as `X-Service-Port`.
     pub port: String,
-    /// The receiver of that request.
+    /// The service from which the page is requested.
     pub destination: Destination,
 }

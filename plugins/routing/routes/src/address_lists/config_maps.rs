@@ -8,16 +8,16 @@ use translation::{Finding, Query, Reason, Result, Translation};
 use crate::{ingress::references::References, options::Options};
 
 const DEFAULT_KEY: &str = "networks";
-/// The collection of the lists that Ingresses use, and that of their results.
+/// The collection of the lists that Ingresses have requested. `LOADED` has the results.
 const REQUESTED: &str = "_address-list-sources";
 const LOADED: &str = "_address-lists";
 
 /// The unit that reads a ConfigMap and declares its pages.
 #[derive(Clone, Copy)]
 pub(crate) enum Loader {
-    /// The current one, whose result many routes use.
+    /// The current unit, such as that of a RoutePolicy, whose result many routes use.
     ThisUnit,
-    /// The one that [`request`] has caused, which all Ingresses share.
+    /// A separate unit that [`request`] has triggered. All Ingresses share its result.
     SharedUnit,
 }
 
@@ -71,7 +71,8 @@ pub(crate) fn resolve(
         match result {
             Ok(reference) => *source = reference,
             Err(ListProblem { reason, message, hint }) => {
-                // An error would make the webhook deny an object for the state of another one.
+                // This is a warning, because with an error the webhook would deny this object for a fault in the
+                // ConfigMap.
                 translation.warn(&Finding::warning(reason, format!("{option}: {message}"), &hint));
                 is_resolved = false;
             }

@@ -1,4 +1,4 @@
-//! Finds the uses of `satisfy: any` that do more than to offer a choice between ways that one author has listed.
+//! Warns about uses of `satisfy: any` that weaken access control in ways that the user may not intend.
 
 use route_model::regex;
 use translation::{Translation, to_text};
@@ -22,7 +22,7 @@ enum AccessMethod {
     Service,
 }
 
-/// Reports the address lists that make a credential needless, or that a credential makes useless.
+/// Reports an allow list that lets every client skip the credentials, and a deny list that credentials bypass.
 pub(crate) fn report(translation: &mut Translation, options: &Options, notation: Notation) {
     if options.satisfy != Some(Satisfy::Any) {
         return;
@@ -50,12 +50,12 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
     }
 }
 
-/// Reports an Ingress. `merged` has its `own` options, laid over the defaults.
+/// Reports the findings of an Ingress. `merged` has the defaults, overridden by its `own` options.
 pub(crate) fn report_ingress(translation: &mut Translation, own: &Options, merged: &Options) {
     if merged.satisfy != Some(Satisfy::Any) {
         return;
     }
-    // The configuration has the findings of the defaults alone.
+    // Findings that concern only the defaults are reported on the configuration instead.
     let has_deny_list = own.deny_list.is_some() || own.deny_list_config_map.is_some();
     if own.satisfy.is_some()
         || own.client_address_header.is_some()
@@ -97,7 +97,8 @@ impl AccessContribution {
         Self { source, satisfy: options.satisfy, methods: AccessMethod::from_options(options) }
     }
 
-    /// Estimates the annotations of an Ingress by their names, because policies are merged into them before they are read.
+    /// Infers the access methods of an Ingress from its annotation keys, because policies are merged into the
+    /// annotations before those are parsed.
     pub(crate) fn from_annotations(annotations: &OptionMap) -> Self {
         let mut found = Self { source: "the Ingress".to_owned(), satisfy: None, methods: Vec::new() };
         for (key, value) in annotations {

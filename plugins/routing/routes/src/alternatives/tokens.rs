@@ -1,4 +1,4 @@
-//! Compares what a bearer token and a login require, if either of them is enough.
+//! Compares the required claims of a bearer token and an OIDC login, on routes that accept either.
 
 use std::slice;
 
@@ -21,7 +21,7 @@ const COMMON_SCOPES: [&str; 6] = ["openid", "profile", "email", "address", "phon
 /// The host in the issuer of Entra ID's version 1 tokens.
 const ENTRA_V1_HOST: &str = "sts.windows.net";
 
-/// A token or a login.
+/// The claims that are required of one kind of credential: a bearer token or an OIDC login.
 struct ClaimRequirements<'a> {
     name: &'static str,
     option: &'static str,
@@ -117,7 +117,8 @@ impl<'a> ClaimRequirements<'a> {
 
     /// Returns the claims for which `other` requires more.
     fn skipped_claims(&self, other: &Self) -> Vec<String> {
-        // A login has no scopes to require, so any rule for users takes their place.
+        // A login cannot require scopes or client IDs, so any claim that restricts its users counts as their
+        // equivalent.
         let is_replaced = |(name, _): &RequiredClaim| {
             CLIENT_CLAIMS.contains(&name.as_str())
                 && self.option == LOGIN_OPTION
@@ -129,7 +130,8 @@ impl<'a> ClaimRequirements<'a> {
         distinct(skipped.map(|(name, _)| name.clone()).collect())
     }
 
-    /// Returns whether this way has a rule of its own, such as a scope for programs beside a group for people.
+    /// Returns whether this credential has a requirement that `other` lacks, which suggests that the difference is
+    /// intended. An example is a scope for programs and a group for people.
     fn selects_other_clients(&self, other: &Self) -> bool {
         self.requires(ISSUER_CLAIM) || self.required.iter().any(|own| !is_commonly_met(own) && !other.guarantees(own))
     }

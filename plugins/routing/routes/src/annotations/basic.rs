@@ -16,7 +16,8 @@ const PREFIX: &str = "haptic.rs/";
 const BOOLEAN: &str = "true|false";
 const NAME: &str = "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?";
 const TIME: &str = "[0-9]{1,9}(?:us|ms|s|m|h|d)?";
-/// The annotations without which requests can still be served. The others decide how a backend is reached and trusted.
+/// The annotations whose invalid values are skipped with a finding. An invalid value of any other fails the Ingress,
+/// because those decide how a backend is reached and trusted.
 const DISPENSABLE: [&str; 5] = ["https-redirect", "hsts", "load-balance", "timeout-server", "timeout-connect"];
 pub(crate) const DEFAULT_BALANCE: &str = "roundrobin";
 
@@ -76,7 +77,8 @@ pub(crate) fn parse(annotations: &OptionMap) -> BasicSettings {
 }
 
 impl BasicSettings {
-    /// Returns a valid value. Another one is skipped, or becomes the error.
+    /// Returns the value if it is valid. Otherwise records a finding for a key in `DISPENSABLE`, or else
+    /// `policy_error`.
     fn checked(&mut self, name: &str, value: String, pattern: &str) -> Option<String> {
         if is_valid(&value, pattern) {
             return Some(value);

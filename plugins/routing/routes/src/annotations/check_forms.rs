@@ -21,7 +21,7 @@ pub(super) fn texts(text: &str) -> Option<Vec<String>> {
     checked(items(text).map(|item| unquoted(item).to_owned()).collect(), MAX_ITEMS, |item| is_line(item, 256))
 }
 
-/// Returns an item that is more likely several, because it has a space and no quotes.
+/// Returns the first item that has a space and no quotes. The user has probably meant several items.
 pub(super) fn ambiguous_item(text: &str) -> Option<&str> {
     items(text).find(|item| item.contains(' ') && unquoted(item) == *item)
 }

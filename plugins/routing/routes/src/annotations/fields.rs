@@ -1,4 +1,4 @@
-//! Converts the typed fields of a RoutePolicy to the native annotations that they stand for.
+//! Converts the typed fields of a RoutePolicy to the equivalent native annotations.
 
 use route_options::{Form, Key, field_name, key_name};
 use serde_json::Value;

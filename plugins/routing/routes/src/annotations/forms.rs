@@ -75,7 +75,7 @@ fn parse_foreign(form: &str, untrimmed: &str, input: &AnnotationInput) -> Result
         "seconds" => json!(number(text).map(|seconds| seconds * 1000)),
         "nginx-next-upstream" => json!(ingress_nginx::next_upstream(text)),
         "nginx-replacement" => json!(ingress_nginx::replacement(text)),
-        // Findings count the lines of a snippet.
+        // The text is not trimmed, because findings refer to a snippet's line numbers.
         "nginx-snippet" => untrimmed.into(),
         "haproxy-time" => json!(milliseconds(text)),
         "haproxy-balance" => json!(haproxy::balance(text)),

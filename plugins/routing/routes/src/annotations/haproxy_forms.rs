@@ -19,7 +19,8 @@ pub(crate) struct AllowList {
     pub(super) exceptions: Vec<String>,
 }
 
-/// Returns options. The hashing algorithms become `hash-by`, so that no parameter reaches haproxy.cfg.
+/// Converts a `balance` algorithm to options. The hashing algorithms become `hash-by`, so that no parameter reaches
+/// haproxy.cfg.
 pub(super) fn balance(text: &str) -> Option<Value> {
     if regex!(r"^(?:roundrobin|static-rr|leastconn|first|random(?:\([0-9]+\))?)$").is_match(text) {
         return Some(json!({ "load-balance": text.split('(').next()?.replace("static-rr", "roundrobin") }));
@@ -113,7 +114,7 @@ pub(super) fn alternatives(text: &str) -> Option<String> {
         .filter(|regex| pattern::is_pcre(regex))
 }
 
-/// Returns options.
+/// Converts haproxy-ingress's `auth-url` to options. A `svc://` URL also sets `auth-service`.
 pub(super) fn auth_url(text: &str, namespace: &str) -> Option<Value> {
     let Some(found) = regex!("^(?:svc|service)://(?:([a-z0-9-]+)/)?([a-z0-9-]+:[a-z0-9-]+)(/.*)?$").captures(text)
     else {

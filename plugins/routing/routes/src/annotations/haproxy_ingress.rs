@@ -48,7 +48,7 @@ fields!(Parameters("ingress-") {
 struct KeyCombiner {
     given: Options,
     own: Parameters,
-    /// The own parameters, laid over those of the operator's defaults.
+    /// The parameters of the operator's defaults, overridden by `own`.
     effective: Parameters,
     derived: Options,
 }

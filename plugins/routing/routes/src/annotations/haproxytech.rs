@@ -24,7 +24,7 @@ fields!(Parameters("haproxytech-") {
     cookie: String,
 });
 
-/// The options that the controller applies from its ConfigMap beside those of an Ingress.
+/// The options for which the haproxytech controller applies both the value in its ConfigMap and that of an Ingress.
 const GLOBAL_RULES: [&str; 4] = ["allow-list", "deny-list", "request-headers", "response-headers"];
 
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {

@@ -143,7 +143,7 @@ fn timeout(reader: &TableReader<'_>, effective: &Parameters) -> Option<u64> {
     }
 }
 
-/// Returns the valid origins. Skipping another one can only allow less.
+/// Returns the valid origins. Skipping an invalid one is safe, because it only allows fewer origins.
 fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
     let (valid, invalid): (Vec<_>, Vec<_>) = forms::items(text).partition(|item| forms::origins(item).is_some());
     if let Some(first) = invalid.first() {

@@ -9,7 +9,7 @@ use super::{Origin, fields, ingress_nginx::Parameters, reader::TableReader};
 use crate::options::Options;
 
 const MAX_FINDINGS: usize = 10;
-/// The native keys, with which a RoutePolicy has the snippets of a converted Ingress.
+/// The native keys for snippets, which let a RoutePolicy keep the snippets of a converted Ingress.
 pub(super) const NATIVE_KEYS: [&str; 3] = ["nginx-server-snippet", "nginx-location-snippet", "nginx-auth-snippet"];
 
 /// The result of the filter `nginx_snippet`.

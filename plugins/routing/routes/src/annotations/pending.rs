@@ -57,7 +57,7 @@ impl PendingLookups {
             .matches
             .retain(|[pattern, text]| translation.value(Query::filter("regex_match", json!([text, pattern]))) == true);
         if let Some(path) = &self.oauth_path {
-            // Only a Service of the own namespace may decide about logins.
+            // Only a Service in the Ingress's namespace may authenticate its clients.
             let others: Vec<Value> =
                 translation.get(Query::objects("ingresses", &[&input.namespace]).field(&["spec"]))?;
             let in_others = || others.iter().find_map(|spec| service_at(&Spec::parse(spec)?, path));

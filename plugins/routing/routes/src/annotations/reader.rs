@@ -79,7 +79,7 @@ impl<'a> TableReader<'a> {
         T::read([&self.options.others])
     }
 
-    /// Returns those parameters, laid over the operator's defaults.
+    /// Returns a controller's parameters from the operator's defaults, overridden by the object's own.
     pub(super) fn with_defaults<T: Fields>(&self) -> Result<T, String> {
         T::read([&self.input.defaults.others, &self.options.others])
     }
@@ -105,7 +105,7 @@ impl<'a> TableReader<'a> {
         };
         // An empty native restriction is more likely a failed substitution than a wish for none.
         if (text.is_empty() && !(self.table.is_native() && key.access)) || key.harmless.contains(&text.to_lowercase()) {
-            // The value requests nothing.
+            // The value turns nothing on, so the key is accepted without setting an option.
         } else if key.class == Class::NoEffect || (key.service == "only" && service.is_none()) {
             self.progress.ignored.push(annotation.key.to_owned());
         } else if key.class == Class::Unsupported {
@@ -167,7 +167,7 @@ impl<'a> TableReader<'a> {
             _ if is_native && option == "cors-methods" => forms::names(text)
                 .map(|names| names.iter().map(|name| spellings::method(name)).collect::<Value>())
                 .into(),
-            // Findings name the lines of a snippet, so its leading ones stay.
+            // Findings refer to a snippet's line numbers, so its leading blank lines stay.
             _ if is_native && nginx_snippets::NATIVE_KEYS.contains(&option) => annotation.text.as_str().into(),
             _ if key.form == Form::Plugins => self.plugins(annotation),
             _ => forms::parse(&key.form, &annotation.text, self.input)?,

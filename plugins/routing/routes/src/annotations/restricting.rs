@@ -1,4 +1,4 @@
-//! Finds the annotations that restrict access without reading them, for the routes on which nothing enforces them.
+//! Finds annotations that restrict access but that nothing enforces. It does not parse them into options.
 
 use route_model::{regex, text};
 use route_options::Class;

@@ -1,10 +1,11 @@
-//! Rewrites the spellings that people use for a value into the one that its option has.
+//! Normalizes common alternative spellings of annotation values.
 
 use route_model::regex;
 
 use super::forms::is_in;
 
-/// Returns the plain form of a native value that a pattern describes. An unknown text stays as it is.
+/// Returns the canonical spelling of a value for a native key that is validated by a pattern. An unknown text is only
+/// trimmed.
 pub(super) fn plain(option: &str, text: &str) -> String {
     let text = text.trim();
     let lower = text.to_ascii_lowercase();

@@ -43,8 +43,8 @@ pub(super) struct Annotation<'a> {
     pub(super) text: String,
 }
 
-/// Returns the annotations that a table may read, and the keys that yield to the same name under a main prefix,
-/// each with the key that applies instead.
+/// Returns the annotations that a table may read, and the shadowed keys, each with the key that applies instead. A key
+/// with the legacy prefix or none is shadowed by the same name under a table's main prefix.
 pub(super) fn candidates<'a>(
     annotations: &'a OptionMap,
     tables: &[Table],
@@ -69,7 +69,8 @@ pub(super) fn candidates<'a>(
     (found, shadowed)
 }
 
-/// Returns the rank of the table that reads the shared prefix: the first of those that know most of its keys.
+/// Returns the rank of the table that reads the legacy prefix: the table that knows the most keys under that prefix.
+/// The first one wins a tie.
 pub(super) fn fallback_rank(annotations: &[Annotation<'_>], tables: &[Table]) -> Option<i64> {
     let known = |table: &&Table| {
         let shared = annotations

@@ -37,7 +37,7 @@ pub(crate) struct UnhandledInput {
     pub(crate) unenforced_access_control: String,
 }
 
-/// The keys by their effect, each with its likely spelling.
+/// The unhandled keys by category. Each has a suggestion appended if it looks misspelt.
 #[derive(Default)]
 struct UnhandledKeys {
     access: Vec<String>,

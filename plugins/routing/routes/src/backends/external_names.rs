@@ -5,8 +5,9 @@ use translation::{Finding, Query, Reason, Result, Stop, Translation, to_text};
 
 use super::{Backend, Outage, ServiceSpec};
 
-/// Adds the domain that a pod's search list would, if it is certain that the name is a Service's. Reports a name for
-/// which that is only possible. Another namespace's Service does not make it certain, or a tenant could take a public name.
+/// Qualifies a short name as a pod's DNS search list would, if it certainly names a Service, and warns if it only
+/// might. A Service in another namespace is not enough, because a tenant could then hijack a public name by creating
+/// one.
 pub(super) fn complete(
     translation: &mut Translation,
     backend: &Backend,

@@ -10,7 +10,8 @@ use super::{
     rules::HaproxyVersion,
 };
 
-/// The name of the disabled server that stands for a Service without endpoints. HAProxy validates its options.
+/// The name of the disabled placeholder server for a Service without endpoints. It lets HAProxy validate the server
+/// options.
 const PLACEHOLDER: &str = "no-endpoints";
 /// The server keywords whose value HAProxy requires to be unique.
 const UNIQUE_KEYWORDS: [&str; 2] = ["id", "guid"];

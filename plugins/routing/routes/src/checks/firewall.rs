@@ -1,4 +1,4 @@
-//! The option `firewall`. An external agent decides, so it needs no declaration for the request host.
+//! The option `firewall`. An external agent runs the check, so it is not declared for the request host.
 
 use route_model::Check;
 use translation::{Finding, Query, Reason, Result, Translation, to_text};

@@ -18,7 +18,7 @@ use crate::{
     policies::{self, filters::ReservedHeaders, outer},
 };
 
-/// The redirect paths that the paths of an Ingress take, by its namespace and name.
+/// The collection of the OIDC redirect paths that an Ingress's own paths match, by its namespace and name.
 const CALLBACKS: &str = "_ingress-callbacks";
 
 #[derive(Default)]
@@ -29,7 +29,7 @@ pub(crate) struct IngressChecks {
     default_filters: Filters,
 }
 
-/// Reports the redirect paths of an Ingress that another one takes.
+/// Reports the OIDC redirect paths of an Ingress that are routed to another Ingress.
 pub(crate) fn report_taken_callbacks(translation: &mut Translation, ingress: [String; 2]) -> Result<()> {
     let callbacks: Vec<Callback> = translation.get(Query::collected(CALLBACKS, json!(ingress)))?;
     callbacks.iter().try_for_each(|callback| callback.report_if_taken(translation))
@@ -109,7 +109,8 @@ impl IngressChecks {
         }
     }
 
-    /// Reports a login whose callback none of a host's paths takes, and publishes the others. Each match has its host.
+    /// Warns about each login whose redirect path matches no path of a host, and emits the redirect paths that do
+    /// match. `matches` has the host and the match of each path.
     pub(crate) fn report_callbacks(
         &self,
         translation: &mut Translation,

@@ -5,7 +5,8 @@ use route_model::{AccessControl, Target};
 use super::DeclaredCheck;
 use crate::policies::filters::normalized;
 
-/// Returns phrases that complete "served without". `own` has the route's checks, and `outer` all others.
+/// Describes the ineffective settings, each as a phrase that follows "served without" in a finding. `own` has the
+/// route's checks, and `outer` all others.
 pub(crate) fn list(target: &Target, outer: &[DeclaredCheck], own: &[DeclaredCheck]) -> Vec<String> {
     if target.checks.is_empty() {
         return Vec::new();

@@ -7,7 +7,7 @@ use super::{CheckFamily, CheckStage, LimitFacts};
 use crate::options::{Options, Rate, is_on};
 
 const DEFAULT_SESSION_MILLISECONDS: u64 = 24 * 3_600_000;
-/// The start of some options, and the option that each of them needs.
+/// Pairs of a name prefix and the option that is required if any option with that prefix is set.
 const REQUIRED: [(&str, &str); 8] = [
     ("jwt-", "jwt-issuer"),
     ("jwt-", "jwt-audiences"),

@@ -35,7 +35,7 @@ pub(crate) struct BackendVariant {
     pub(crate) keywords: Value,
     pub(crate) rules: Options,
     pub(crate) directives: Option<String>,
-    /// Whether the only server is the Service's own address.
+    /// Whether the only server is the Service's cluster IP.
     pub(crate) is_upstream: bool,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct ProtocolInput {
 
 #[derive(Default, Serialize)]
 pub(crate) struct Protocol {
-    /// The keywords of each server, apart from its files. `None` after the problem.
+    /// The keywords of each server, except those that name files. `None` if `problem` is set.
     pub(crate) keywords: Option<Value>,
     pub(crate) files: Vec<SecretFile>,
     pub(crate) problem: Option<Finding>,
@@ -79,7 +79,7 @@ pub(crate) struct SecretFile {
     pub(crate) is_optional: bool,
 }
 
-/// Returns the variant for some options, or `None` if a plain backend will do.
+/// Returns the backend settings for the options, or `None` if they equal those of a plain backend.
 pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Balance<'_>) -> Option<BackendVariant> {
     let health_check =
         [options.check_interval, options.check_timeout, options.check_port, options.check_rise, options.check_fall];

@@ -34,7 +34,7 @@ pub(super) struct CanaryPath {
     protection: Options,
 }
 
-/// Offers the paths of a canary to the main Ingresses of its namespace.
+/// Emits the paths of a canary, so that the main Ingresses of its namespace can read them.
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn publish_paths(
     translation: &mut Translation,
@@ -105,7 +105,8 @@ pub(super) fn report(
     Ok(())
 }
 
-/// Returns the options of a canary that none of the main Ingresses has. [`CanaryPath::is_protected_by_main`] reports access control.
+/// Returns the options of a canary that none of the main Ingresses has. [`CanaryPath::is_protected_by_main`] reports
+/// access control.
 fn ignored_options(canary: &IngressSummary, main: &[Options]) -> Vec<String> {
     let protection = canary.protection.names();
     let mut names = canary.own.names();

@@ -61,7 +61,7 @@ pub(crate) fn entries(
     }
     let is_subject = |host: &&str| is_valid_for(&subjects, host);
     for (spec, host) in spec.iter().flat_map(|spec| spec.hosts().filter(is_subject).map(move |host| (spec, host))) {
-        // A host with a client CA borrows its certificate.
+        // A host with a client CA is skipped, because `borrow` selects its certificate.
         if secret_for(spec, host).is_none()
             && !hosts.has_tls(translation, host)?
             && hosts.facts(translation, host)?.client_ca().is_none()
@@ -94,14 +94,15 @@ pub(crate) fn entries(
     Ok(entries)
 }
 
-/// Removes the names for which only the default certificate is valid, as ingress-nginx does.
+/// Removes the names that this certificate does not cover but the default certificate does, so that they get the
+/// default one, as in ingress-nginx.
 fn leave_to_default(
     translation: &mut Translation,
     hosts: &NamespaceHosts<'_>,
     subjects: &[String],
     names: &mut Vec<String>,
 ) -> Result<()> {
-    // A wildcard also stands for hosts that the certificate may name one by one.
+    // A wildcard is kept, because the certificate may list the hosts below it individually.
     let is_foreign = |name: &String| !name.starts_with('*') && !is_valid_for(subjects, name);
     if !names.iter().any(is_foreign) {
         return Ok(());

@@ -52,7 +52,7 @@ pub(crate) struct Declarations {
     /// The aliases and redirecting names, each with the host whose certificate it needs.
     #[serde(skip_serializing_if = "is_default")]
     extra_hosts: BTreeMap<String, String>,
-    /// The keys by which Ingresses of several namespaces are found to share a host.
+    /// One key for each host, which is used to detect hosts that several namespaces share.
     host_keys: Vec<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outline: Option<serde_json::Value>,

@@ -1,4 +1,5 @@
-//! What the Ingresses of a namespace must know of each other's hosts: names, aliases, client CAs and canaries.
+//! The facts about hosts that the Ingresses of a namespace share with each other: names, aliases, client CAs and
+//! canaries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -104,7 +105,7 @@ impl HostFacts {
 // === impl NamespaceHosts ===
 
 impl<'a> NamespaceHosts<'a> {
-    /// Creates the view. `rule_facts` has the facts for each rule of `spec`, or nothing.
+    /// Creates the lookup for a namespace. `rule_facts` has the facts for each rule of `spec`, or is empty.
     pub(crate) fn new(namespace: &'a str, spec: &'a Spec, rule_facts: Vec<HostFacts>) -> Self {
         Self { namespace, known: spec.hosts().zip(rule_facts).collect() }
     }

@@ -1,4 +1,5 @@
-//! Closes the paths of an Ingress without reading its options, so that it works whichever other step has failed.
+//! Closes the paths of an Ingress, so that they respond with 403. It does not read the options, so it works even if
+//! another step has failed.
 
 use route_model::{CLOSED_BACKEND, Match, PathType, pattern, text};
 use serde::Deserialize;
@@ -50,7 +51,7 @@ pub(super) enum CloseCondition {
 #[serde(deny_unknown_fields)]
 pub(crate) struct FailedPath {
     namespace: String,
-    /// The names under which it is unknown which requests the path covers.
+    /// The hosts on which the path's match is unknown, so that everything below its literal start must be closed.
     hosts: Vec<String>,
     path: String,
 }

@@ -1,7 +1,8 @@
-//! What one Ingress of ingress-nginx sets for all Ingresses that its namespace has for a host.
+//! Marks: the settings that ingress-nginx applies to a whole host if one Ingress has them. Here, they apply to all
+//! Ingresses for that host in the same namespace.
 //!
 //! Each mark is a key of the collection `ingress-host-marks`. An Ingress reads only the keys and the oldest value, so
-//! that its cost does not grow with its neighbours.
+//! that its cost does not grow with the number of Ingresses on the host.
 
 use route_model::Block;
 use serde::{Deserialize, Serialize};

@@ -29,7 +29,7 @@ pub(crate) struct SpecInput {
 struct Claim {
     namespace: String,
     age: String,
-    /// Whether the Ingress takes the requests that no path matches.
+    /// Whether the Ingress handles the requests that no path matches.
     has_default: bool,
 }
 
@@ -56,7 +56,8 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
     Ok(())
 }
 
-/// Decides a name. The oldest claim of it or of a wildcard that covers it wins.
+/// Emits the namespace that owns a host name. The oldest claim wins, whether it is for the name or for a wildcard that
+/// covers it.
 pub(crate) fn decide_owner(translation: &mut Translation, host: String) -> Result<()> {
     let wildcard = if host.is_empty() || host.starts_with('.') { host.clone() } else { parent_wildcard(&host) };
     let wider: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([wildcard])))?;

@@ -21,7 +21,7 @@ pub(super) struct IngressPath<'a> {
     pub(super) claimed: Vec<String>,
     /// Whether any other route for the same requests wins.
     pub(super) yields: bool,
-    /// Whether the path takes the requests for `/`.
+    /// Whether the path matches requests for `/`.
     pub(super) is_root: bool,
     /// Why it is unknown which requests the path matches.
     pub(super) problem: Option<Finding>,
@@ -48,7 +48,8 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMa
                 let mut read = IngressPath::new(format!("{field}.http.paths[{index}]"), Some(host), &path.backend);
                 read.read(path, matching, options);
                 read.yields = yields;
-                // A path that yields may lose its entries, so it cannot keep them from a later one.
+                // A path that yields may lose its map entries to another route, so a later path must still declare
+                // them.
                 let mut is_taken = |claim: String| if yields { claims.contains(&claim) } else { !claims.insert(claim) };
                 read.claimed.retain(|claim| is_taken(format!("{host} {claim}")));
                 paths.push(read);
@@ -73,8 +74,9 @@ fn serves_unknown_hosts(options: &Options) -> bool {
     is_on(options.default_backend_for_all) && options.client_ca().is_none() && !has_variable_host
 }
 
-/// Returns the matches of a path on a host that a neighbour has put into regex mode, and whether each yields. A literal
-/// path keeps its usual match, which is `None`, and with it its claims and its precedence over wider patterns.
+/// Returns the matches of a path on a host that another Ingress has put into ingress-nginx's regex mode, each with
+/// whether it yields to other routes. `None` is the path's usual match. A literal path keeps that match, and so keeps
+/// its map entries and its precedence over wider patterns.
 fn in_regex_mode(path: &Path) -> Vec<(Option<Match>, bool)> {
     let text = path.text();
     let with = |kind, end: &str| Some(Match { kind, path: text.clone() + end, ignore_case: true, tests: Vec::new() });
@@ -112,7 +114,7 @@ impl<'a> IngressPath<'a> {
         }
     }
 
-    /// Creates the path for the requests that no other path of the host takes.
+    /// Creates the catch-all path for the requests that no other path of the host matches.
     pub(super) fn root(field: &str, host: &str, backend: &'a Value) -> Self {
         let matching = Match { kind: PathType::Default, ..Match::default() };
         Self { matching, is_root: true, ..Self::new(field.to_owned(), Some(host), backend) }

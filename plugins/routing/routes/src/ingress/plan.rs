@@ -46,7 +46,8 @@ pub(crate) struct Plan {
     pub(crate) annotated: Option<AnnotatedPlan>,
 }
 
-/// What the paths of an Ingress with options refer to, and its other routes.
+/// The part of a plan that only an Ingress with options has: the targets and backend variants that its paths refer to,
+/// and its additional routes.
 #[derive(Default, Serialize)]
 pub(crate) struct AnnotatedPlan {
     pub(super) targets: Vec<Target>,
@@ -99,7 +100,7 @@ pub(super) struct PathTarget {
     pub(super) canary: Option<(ServiceRef, Option<usize>)>,
     /// The backend that replaces one without endpoints.
     pub(super) fallback: Option<String>,
-    /// Whether its requests must reach no other route.
+    /// Whether the path must be closed if it fails, so that its requests do not fall through to another route.
     pub(super) is_guarded: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) options: Option<Options>,
@@ -149,7 +150,7 @@ impl PlanContext {
 }
 
 impl PlannedPath {
-    /// Plans a path as a plain Ingress has it.
+    /// Plans a path without options, and reports its warning.
     fn new(translation: &mut Translation, path: IngressPath<'_>) -> Self {
         let IngressPath { field, host, text, path_type, backend, matching, claimed, yields, problem, warning, .. } =
             path;

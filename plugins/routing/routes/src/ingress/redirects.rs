@@ -1,4 +1,4 @@
-//! Redirects for requests that no path takes. Any rule of their host wins over them.
+//! Redirects for requests that no path matches. Any rule of their host wins over them.
 
 use route_model::{Block, Policy, Rule, Target, text};
 

@@ -20,7 +20,7 @@ pub(crate) struct References<'a> {
     pub(crate) namespace: &'a str,
 }
 
-/// What the references in some options lead to.
+/// The results of resolving the references in a set of options.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ResolvedReferences {
@@ -116,7 +116,8 @@ impl References<'_> {
         Ok(resolved)
     }
 
-    /// Returns whether a check may read a Secret. Naming the Secret of a default does not permit that.
+    /// Returns whether a check may read a Secret. Unlike other options, it may not use one in another namespace merely
+    /// because `default_annotations` names the same Secret.
     pub(crate) fn may_read(self, translation: &mut Translation, option: &str, secret: &str) -> Result<bool> {
         self.is_permitted(translation, "Secret", secret, ReferringOption(option, ""))
     }
@@ -227,7 +228,7 @@ impl References<'_> {
             translation.warn(&missing_secret(secret));
             return Ok(None);
         }
-        // The replacement is neither a hash nor a key.
+        // An undecodable value becomes U+FFFD, which is invalid as a password hash and as an API key.
         let decoded = encoded.into_iter().map(|(key, value)| (key, decode(&value).unwrap_or("\u{fffd}".to_owned())));
         Ok(Some(decoded.chain(plain.into_iter().map(|(key, value)| (key, to_text(&value)))).collect()))
     }

@@ -29,7 +29,7 @@ struct SharedPath<'a> {
     age: &'a str,
 }
 
-/// Returns a key for each host. That of a wildcard is the start of the keys of the hosts that it covers.
+/// Returns a key for each host. A wildcard's key is a prefix of the keys of the hosts that it covers.
 pub(super) fn host_keys<'a>(spec: &'a Spec, extra_hosts: impl Iterator<Item = &'a String>) -> Vec<Vec<String>> {
     let hosts: BTreeSet<_> =
         spec.hosts().chain(extra_hosts.map(String::as_str)).filter(|host| !host.is_empty()).collect();
@@ -49,8 +49,9 @@ pub(crate) fn publish_shared_paths(
     Ok(())
 }
 
-/// Emits each path under the key `DOMAIN, LABEL, SEGMENT…, /`, and the keys above and below the Ingress's paths. An
-/// Ingress then reads only those, so that a host can have many tenants.
+/// Emits each path under the key `DOMAIN, LABEL, SEGMENT…, /`. It also emits the keys of the paths that contain the
+/// Ingress's paths or lie below them. The comparison reads only those keys, so it stays cheap on a host with many
+/// tenants.
 pub(crate) fn publish<'a>(
     translation: &mut Translation,
     metadata: &Metadata,

@@ -67,11 +67,12 @@ pub(crate) struct IngressSummary {
     /// The address lists that the connections of TLS passthrough must pass.
     #[serde(skip_serializing_if = "Options::is_empty")]
     pub(super) passthrough_lists: Options,
-    /// What the library `ingress` reads itself, unless an override replaces its snippets. `None` without such keys.
+    /// The parsed basic annotations, with which the second stage detects the values that a user's override has changed.
+    /// `None` without such keys.
     pub(super) basic: Option<BasicSummary>,
 }
 
-/// The annotations of a Service, laid over those of the Ingress.
+/// The options for the paths of one Service, whose annotations override those of the Ingress.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct ServiceSummary {

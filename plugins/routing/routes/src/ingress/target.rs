@@ -72,7 +72,7 @@ pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Fin
     let policy = &mut target.policy;
     let mut own_checks = input.references.checks.clone();
     if input.path.text.strip_prefix(CHALLENGE_PATH).is_some_and(|rest| text::is_word(rest, 0..=usize::MAX, "/_-")) {
-        // An issuer adds this path to the Ingress, and the CA can neither log in nor follow a rewrite.
+        // An ACME issuer adds this path to the Ingress, and the CA can neither log in nor follow a rewrite.
         policy.basic = None;
         policy.auth = None;
         policy.certificate = None;

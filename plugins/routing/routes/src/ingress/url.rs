@@ -56,8 +56,8 @@ pub(super) fn read(
     Ok(Url { remote, ..url })
 }
 
-/// Records the name and path of an authentication URL. If HAProxy serves it too, it must pass on the headers that
-/// describe the original request, but only to a route of `namespace`. The empty one stands for all.
+/// Records the host and path of an authentication URL. If that URL leads back to HAProxy, the headers that describe the
+/// original request are passed on, but only to a route in `namespace`. An empty namespace means any.
 pub(crate) fn mark_auth_endpoint(
     translation: &mut Translation,
     namespace: &str,

@@ -9,7 +9,8 @@ use crate::{checks::DeclaredCheck, options::Options};
 /// The headers that `client-address-header` sets.
 const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
 
-/// The names of the request's and the response's headers that some policies decide on.
+/// The names of the request headers and the response headers that outer policies control. Inner objects may not edit
+/// them.
 #[derive(Clone, Default)]
 pub(crate) struct ReservedHeaders([Vec<String>; 2]);
 
@@ -25,7 +26,8 @@ pub(super) fn remove_overridden(options: &mut Options, rule: &Filters) {
     }
 }
 
-/// Lays the rule's filters over those of its policies. Header edits add up, with those of the policies last.
+/// Merges the filters of a rule and of its policies. The rule's win, but header edits are concatenated, with those of
+/// the policies last.
 pub(super) fn combine(rule: &Filters, policies: &Filters) -> Result<Filters, String> {
     let fields = [policies, rule].map(|filters| json!(filters).as_object().cloned().unwrap_or_default());
     let mut all: Filters = parse(&Value::Object(fields.into_iter().flatten().collect()))?;
@@ -105,7 +107,8 @@ impl ReservedHeaders {
         removed.into_iter().flatten().chain(host).collect()
     }
 
-    /// Removes a rule's rewrite of `Host` if that is one of these headers. The host of a redirect is no header.
+    /// Removes a rule's rewrite of `Host` if that header is reserved. The host of a redirect stays, because it is not a
+    /// request header.
     pub(super) fn remove_host(&self, filters: &mut Filters) -> Option<String> {
         let is_lost = self.has(0, "host") && filters.redirect.is_none();
         filters.host.take_if(|_| is_lost).map(|_| "Host".to_owned())

@@ -32,8 +32,8 @@ pub(crate) struct IngressPolicyInput {
 
 #[derive(Serialize)]
 pub(crate) struct AppliedPolicies {
-    /// The annotations without the one that names policies. Wherever that one remains, it counts as access control that
-    /// nothing enforces, and closes the routes.
+    /// The merged annotations, without `haptic.rs/route-policy`. Code that still sees that key treats it as unenforced
+    /// access control, and closes the routes.
     annotations: OptionMap,
     closed: bool,
     named: Vec<String>,
@@ -139,7 +139,7 @@ pub(crate) fn checks(
     Ok(invalid.or(unresolved).map_or(Ok(parsed.resolved.checks), Err))
 }
 
-/// Returns the policies that target an Ingress, and as the narrower scope those that it names.
+/// Returns the policies of an Ingress in two scopes: those that target it, and then those that it names, which win.
 fn read_level(translation: &mut Translation, namespace: String, name: &str, named: &[String]) -> Result<Level> {
     let targeting = policies::attached(translation, &namespace, "Ingress", name)?.into_iter().map(|policy| policy.name);
     let scopes = vec![targeting.filter(|policy| !named.contains(policy)).collect(), named.to_vec()];

@@ -30,7 +30,8 @@ fn table_names(translation: &mut Translation) -> Result<Vec<String>> {
     translation.get(Query::setting_keys("annotation_vocabularies"))
 }
 
-/// Lays over each other the controller's defaults, the settings and `default_annotations`, as for an Ingress.
+/// Computes the defaults as for an Ingress. In rising precedence, they come from the controller's defaults, the
+/// settings and `default_annotations`.
 fn read(translation: &mut Translation, table: &str) -> Result<Options> {
     let controller_defaults: OptionMap =
         translation.get(Query::setting("annotation_vocabularies").field(&[table, "defaults"]))?;

@@ -1,4 +1,4 @@
-//! The long address lists of a policy. Every route reads the policy, so it has only their references.
+//! The long address lists of a policy. Every route reads the emitted policy, so that value has only references to them.
 
 use route_model::ListReference;
 use serde_json::json;

@@ -13,10 +13,10 @@ use crate::{
     options::{HttpsRedirect, Options, extend_list, is_on, option_role, positive},
 };
 
-/// The option that every policy of an object adds to.
+/// The option whose values from all policies of an object are concatenated.
 pub(super) const CUMULATIVE: &str = "deny-list";
 
-/// The policies of one object, as one.
+/// The result of merging all policies of one object.
 #[derive(Default)]
 pub(super) struct MergedPolicies {
     pub(super) parsed: ParsedPolicy,
@@ -105,7 +105,8 @@ pub(super) fn lost_fields(options: &Options, winner: &Options) -> Vec<String> {
     options.differences(winner).iter().filter(is_lost).map(|option| option_path(option)).collect()
 }
 
-/// Applies the options of a parent's policies, apart from its access control. Returns those that `inner` has lost.
+/// Applies the options of a parent's policies, except its access control. Returns the names of the options of `inner`
+/// that the parent has overridden.
 pub(super) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<String> {
     let mut defaults = outer.clone();
     defaults.options.retain(|name| option_role(name).is_none());
@@ -146,12 +147,12 @@ fn add_edits<T: Clone + PartialEq>(own: Option<&mut Vec<T>>, parent: Option<&Vec
     }
 }
 
-/// Returns a size, of which 0 is unlimited.
+/// Returns a size limit for comparison, with 0 and `None` as the largest value.
 fn size_limit(size: Option<u64>) -> u64 {
     positive(size).unwrap_or(u64::MAX)
 }
 
-/// Moves the results of the references that `later` sets.
+/// Moves the resolved references of the options that `later` sets into `earlier`.
 fn take_references(earlier: &mut ParsedPolicy, later: &mut ParsedPolicy) {
     let to = &mut earlier.resolved;
     let from = &mut later.resolved;

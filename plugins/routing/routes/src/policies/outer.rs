@@ -1,4 +1,4 @@
-//! The filters and header edits that an object around a route applies on its own.
+//! The filters and header edits that an enclosing object, such as a Gateway, applies at its own level.
 
 use route_model::{Filters, Header, Match, OuterPolicy};
 use serde_json::json;
@@ -45,7 +45,8 @@ pub(crate) fn share_transport(default: &mut Filters, inner: &Filters) {
     default.hsts.clone_from(&inner.hsts);
 }
 
-/// Gives a level the CORS of `source`. It answers preflights only before a login, and otherwise leaves them to the route.
+/// Copies the CORS filters of `source` to a level. The level responds to preflights only if it requires a login, and
+/// otherwise passes them to the route.
 pub(crate) fn set_cors(level: &mut OuterPolicy, source: &Filters) {
     let Filters { body, hsts, https, https_port, response_add, response_remove, .. } = level.filters.clone();
     level.filters = Filters { body, hsts, https, https_port, response_add, response_remove, ..only_cors(source) };
@@ -68,7 +69,8 @@ fn only_cors(filters: &Filters) -> Filters {
     }
 }
 
-/// Returns phrases that complete "served without", for the filters of a route that come too late for an outer login.
+/// Describes the route's filters that have no effect because an outer login runs first. Each phrase follows "served
+/// without" in a finding.
 pub(super) fn late_filters(levels: &[OuterPolicy], route: &Filters) -> Vec<String> {
     let Some(login) = levels.iter().find(|level| level.has_login()) else { return Vec::new() };
     let redirects = |filters: &Filters| filters.https.is_some_and(|status| status > 0);
@@ -85,7 +87,8 @@ pub(super) fn late_filters(levels: &[OuterPolicy], route: &Filters) -> Vec<Strin
     late.into_iter().filter(|(applies, _)| *applies).map(|(_, phrase)| phrase.to_owned()).collect()
 }
 
-/// Returns an object's edits of the request. A fixed `Host` is a filter, which no inner option can follow.
+/// Returns an object's edits of request headers. A constant `Host` is excluded, because it becomes a filter, which runs
+/// after all inner options.
 pub(super) fn request_edits(options: &Options, reaches_backend: bool) -> Vec<Header> {
     let mut all = access::certificate_headers(options);
     // An inner object may pass the certificate itself.

@@ -132,7 +132,7 @@ fn find_problem(
     invalid.clone().or(unresolved.clone()).or((!problem.is_empty()).then(|| problem.to_owned()))
 }
 
-/// Returns why the nginx snippets cannot be enforced. A target has those of one object.
+/// Returns why the nginx snippets cannot be enforced. A target can carry the snippets of only one object.
 fn find_snippet_problem(levels: &[MergedPolicies], request: &PolicyRequest) -> Option<String> {
     let has_snippet = |level: &MergedPolicies| {
         let options = &level.parsed.options;
@@ -165,7 +165,8 @@ fn use_listener_ca(options: &mut Options) {
     }
 }
 
-/// Returns the default access control. It keeps its authentication if any object wants that.
+/// Returns the default access control. Its authentication is dropped only if an object sets `default-auth` to false and
+/// none sets it to true.
 fn take_default(parsed_policies: &[ParsedPolicy], request: &mut PolicyRequest) -> Policy {
     let choices = parsed_policies.iter().filter_map(|parsed| parsed.options.default_auth);
     std::mem::take(&mut request.defaults[usize::from(choices.max() == Some(false))])
@@ -175,9 +176,11 @@ fn copied_by(default: &Policy) -> Vec<String> {
     default.auth.as_ref().and_then(|auth| auth.copy.clone()).unwrap_or_default()
 }
 
-/// Removes the edits of inner objects that an outer one decides on, and the checks that an outer one has.
+/// Removes the header edits of inner objects that conflict with an outer object, and the checks that an outer object
+/// already runs.
 ///
-/// Also returns the headers that the default authentication copies: its own, and then the sum after each object.
+/// Also returns the headers that the default authentication copies: first its own list, and then the accumulated list
+/// after each object.
 fn remove_conflicts(
     parsed_policies: &mut [ParsedPolicy],
     default: &mut Policy,
@@ -282,8 +285,9 @@ fn build_parent_policy(
     Ok(policy)
 }
 
-/// Removes and returns the options for an authentication that an object does not have. As on an Ingress, the default
-/// authentication copies their headers. Otherwise a client's own are removed.
+/// Removes the `auth-*` options of an object without `auth-url`, and returns their names. As on an Ingress, its
+/// `auth-response-headers` are copied from the default authentication instead. If there is none, those headers are
+/// removed from the client's request.
 fn take_unused_auth(options: &mut Options, default: &mut Policy) -> Vec<String> {
     let mut unused = options.names();
     let mut headers = options.auth_response_headers.take().unwrap_or_default();
@@ -310,7 +314,7 @@ fn as_path(matching: &Match) -> Match {
 }
 
 impl PolicyLayers {
-    /// `parsed_policies` has the policies of each object, with those of the route last.
+    /// `parsed_policies` has the merged policy of each object, with that of the route last.
     fn new(
         mut parsed_policies: Vec<ParsedPolicy>,
         defaults: &DefaultSettings<'_>,
@@ -450,7 +454,8 @@ impl PolicyLayers {
                 policy.server = default.server.clone();
                 policy.location = default.location.clone();
             }
-            // The pattern is matched again on the decoded path, which may differ, so only groups are worth that.
+            // The engine would match the pattern again on the decoded path, and reject a request if that fails. So the
+            // pattern is kept only if a text uses its groups.
             if policy.pattern.is_some() && !PolicyTexts::from_policy(&*policy).may_use_group() {
                 policy.pattern = None;
             }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// The zones that get a backend where HAProxy cannot add one at run time.
+/// The fixed number of per-zone backends, for HAProxy versions that cannot add backends at run time.
 const ZONE_SLOTS: usize = 6;
-/// Limits the backends of one Service port, for zones and for nodes. The other places use the next wider group.
+/// The maximum number of per-zone backends for one Service port, and likewise of per-node ones. Further nodes use their
+/// zone's backend, and further zones the main one.
 const MAX_LOCALITIES: usize = 256;
 
 #[derive(Deserialize)]
@@ -30,7 +31,7 @@ pub(crate) struct EndpointGroup {
     pub(crate) slices: Vec<Value>,
 }
 
-/// A kind of place, and the fields of an endpoint that name its places.
+/// Zones or nodes, with the fields of an endpoint that assign it to one.
 struct TopologyLevel {
     name: &'static str,
     hint: &'static str,
@@ -100,7 +101,7 @@ impl TopologyLevel {
         localities.into_iter().take(MAX_LOCALITIES).map(group).collect()
     }
 
-    /// Returns the places that prefer an endpoint.
+    /// Returns the names of the zones or nodes that prefer an endpoint.
     fn localities<'a>(&self, endpoint: &'a Value, distribution: Option<&str>) -> Vec<&'a str> {
         let mut names: Vec<_> = items(&endpoint["hints"][self.hint]).iter().map(|hint| &hint["name"]).collect();
         if names.is_empty() && distribution.is_some_and(|distribution| self.distributions.contains(&distribution)) {

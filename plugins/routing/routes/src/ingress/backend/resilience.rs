@@ -53,7 +53,7 @@ pub(crate) fn check(given: Resilience) -> ResilienceOutcome {
 /// Adds to the keywords of a server, which already have those of its health checks.
 pub(super) fn add_keywords(options: &Options, keywords: &mut Value) {
     keywords["slowstart"] = json!(positive(options.slow_start));
-    // The Service's own address is the only server, so it is also the last one.
+    // With `service-upstream`, the cluster IP is the only server, so it must never be ejected.
     let Some(errors) = positive(options.outlier_errors).filter(|_| !is_on(options.service_upstream)) else { return };
     let time = options.outlier_ejection_time.unwrap_or(DEFAULT_EJECTION_TIME);
     keywords["observe"] = "layer7".into();

@@ -27,7 +27,7 @@ const FIELD: &str = "metadata.annotations";
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct IngressAnnotations {
-    /// Those of the Ingress and of its RoutePolicies.
+    /// The annotations of the Ingress, merged with those from its RoutePolicies.
     own: OptionMap,
     defaults: OptionMap,
     /// The result of the first stage.
@@ -49,7 +49,7 @@ struct Policies {
     named: Vec<String>,
 }
 
-/// What the operator allows an Ingress.
+/// The features that the operator allows an Ingress to use.
 #[derive(Clone, Copy)]
 pub(super) struct AllowedFeatures {
     pub(super) passthrough: bool,
@@ -63,7 +63,7 @@ pub(super) struct AppliedAnnotations {
     pub(super) is_canary: bool,
     /// The settings that all its backends have.
     pub(super) backend: Backend,
-    /// Those of the backends that get its TLS connections.
+    /// The settings of its backends for TLS passthrough.
     pub(super) passthrough: Option<Backend>,
     pub(super) haproxy: HaproxyVersion,
 }
@@ -94,7 +94,7 @@ impl IngressAnnotations {
         };
         let summary = self.summary.or(self.is_read.then(failed)).unwrap_or_default();
         let summary = IngressSummary { policies: policies.named, ..summary };
-        // First, so that a protected Ingress is closed whichever later step fails.
+        // This comes first, so that a protected Ingress is closed if any later step fails.
         if summary.guarded || policies.closed {
             path_closer.close(translation, CloseCondition::Failed)?;
         } else if !path_closer.has_facts {
@@ -146,7 +146,8 @@ impl IngressAnnotations {
     }
 }
 
-/// Reads the basic annotations. An error fails the Ingress, but a protected one keeps its routes, and `None` closes them.
+/// Reads the basic annotations. An error normally fails the Ingress. For a protected Ingress, it returns `None`
+/// instead, so that the routes stay and respond with 403.
 fn read_or_close(
     translation: &mut Translation,
     annotations: &OptionMap,

@@ -43,7 +43,7 @@ pub(super) struct UsedBackend {
     is_shared: bool,
 }
 
-/// Map entries that hold or fail together, such as those of a path.
+/// Map entries that are declared or skipped together, such as those of a path.
 #[derive(Default, Serialize)]
 pub(super) struct Part {
     field: String,
@@ -52,7 +52,7 @@ pub(super) struct Part {
     /// The positions of its backends.
     backends: Vec<usize>,
     entries: Vec<EntryGroup>,
-    /// What closes the path of an Ingress with options if it fails.
+    /// The data with which the template closes the path if this part fails. Only an Ingress with options has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     closing: Option<ClosedFallback>,
 }

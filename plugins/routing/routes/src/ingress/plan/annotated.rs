@@ -134,7 +134,8 @@ pub(super) fn translate(
     Ok(Plan { paths, annotated: Some(planner.annotated) })
 }
 
-/// Returns the options for what an override of `ingress-policy` has set differently from the annotations.
+/// Returns as options the fields that a user's override of the snippet `ingress-policy` has set differently from the
+/// annotations.
 fn overridden_options(policy: &OptionMap, summary: &IngressSummary) -> OptionMap {
     let is_changed = |(field, value): &(&String, &Value)| {
         summary.basic.as_ref().and_then(|basic| basic.policy.get(*field)) != Some(value)
@@ -146,7 +147,8 @@ fn overridden_options(policy: &OptionMap, summary: &IngressSummary) -> OptionMap
     policy.iter().filter(is_changed).filter_map(option).collect()
 }
 
-/// Adds an item unless it is among the last ones, and returns its position. Paths with equal items are neighbours.
+/// Returns the position of an item, and appends it unless it is among the last eight. That is enough, because paths
+/// with equal items are adjacent.
 fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     let known = (0..items.len()).rev().take(8).find(|index| items[*index] == item);
     known.unwrap_or_else(|| {

@@ -1,4 +1,4 @@
-//! The routes that ingress-nginx has without a path for them. Each yields to any path.
+//! The routes that ingress-nginx creates implicitly. An explicit path always wins over them.
 
 use route_model::{PathType, Policy, Rule, Target, text};
 use serde_json::{Value, json};
@@ -8,12 +8,13 @@ use crate::ingress::paths::IngressPath;
 /// The backend that responds with 404.
 pub(super) const NO_BACKEND: &str = "haptic-default";
 
-/// Returns the route for the requests of some hosts that no path takes, so that they reach no wildcard.
+/// Returns the catch-all route for some hosts, which keeps their unmatched requests from reaching a wildcard host.
 pub(super) fn root(name: &str, hosts: &[String], target: &Target) -> Value {
     json!({ "name": name, "hosts": hosts, "match": { "type": "default" }, "targets": [target], "yields": true })
 }
 
-/// Makes a prefix that ends with a slash match only with it. Returns the path without it, which nginx redirects.
+/// Makes a prefix such as `/app/` match only with its trailing slash. Returns the path without the slash, which nginx
+/// redirects.
 pub(super) fn take_stem(path: &mut IngressPath<'_>) -> Option<String> {
     let matching = &mut path.matching;
     let is_plain =
@@ -26,7 +27,7 @@ pub(super) fn take_stem(path: &mut IngressPath<'_>) -> Option<String> {
     Some(stem)
 }
 
-/// Returns the route that appends a slash to `stem`. `path_target` is the target of the path with the slash.
+/// Returns the route that redirects `stem` to `stem/`. `path_target` is the target of the path with the slash.
 pub(super) fn slash_redirect(name: &str, hosts: &[String], stem: &str, path_target: &Target) -> Value {
     let text = format!("{}/$is_args$args", stem.replace('$', "$$"));
     let policy = Policy { rules: vec![Rule::Return { status: 301, text }], ..Policy::default() };

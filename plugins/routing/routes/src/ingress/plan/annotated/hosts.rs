@@ -1,4 +1,4 @@
-//! What the hosts of an Ingress with options need apart from their paths.
+//! The per-host parts of a plan: aliases, catch-all routes, redirects and certificates.
 
 use route_model::{PathType, Target, text};
 use serde_json::{Value, json};
@@ -44,7 +44,7 @@ impl Planner<'_> {
         })
     }
 
-    /// Adds the route that ingress-nginx gives each host for the requests that no path takes.
+    /// Adds the catch-all route that ingress-nginx gives each host.
     pub(super) fn add_roots(
         &mut self,
         translation: &mut Translation,
@@ -75,7 +75,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Adds the redirects for requests that no path takes.
+    /// Adds the redirects for requests that no path matches.
     pub(super) fn add_redirects(
         &mut self,
         translation: &mut Translation,
@@ -98,7 +98,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Adds what the hosts need apart from their paths.
+    /// Adds the certificate names of aliases and the certificates of hosts with a client CA. For a protected Ingress,
+    /// it also makes the guards apply to every spelling of a path.
     pub(super) fn finish(&mut self, translation: &mut Translation, main: &ScopedOptions) -> Result<()> {
         if let Some(first) = self.first_host().cloned() {
             self.annotated.extra_hosts.extend(self.aliases.iter().map(|alias| (alias.clone(), first.clone())));
