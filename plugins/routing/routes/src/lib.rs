@@ -50,9 +50,12 @@ impl TemplateFilters for Routes {
         "haptic_address_list" => translating(address_lists::config_maps::share): "Stores the list of a ConfigMap.",
         "haptic_ingress_canary" => translating(ingress::canary::publish_paths): "Offers the paths of a canary.",
         "haptic_ingress_host_claims" => translating(ingress::owners::claim): "Claims the host names of an Ingress.",
-        "haptic_ingress_host_owner" => translating(ingress::owners::decide_owner): "Gives a host name to one namespace.",
-        "haptic_ingress_owned_spec" => translating(ingress::owners::remove_foreign_hosts): "Removes the hosts of other namespaces.",
-        "haptic_ingress_shared_paths" => translating(ingress::sharing::publish_shared_paths): "Emits the paths of a shared host.",
+        "haptic_ingress_host_owner" => translating(ingress::owners::decide_owner):
+            "Gives a host name to one namespace.",
+        "haptic_ingress_owned_spec" => translating(ingress::owners::remove_foreign_hosts):
+            "Removes the hosts of other namespaces.",
+        "haptic_ingress_shared_paths" => translating(ingress::sharing::publish_shared_paths):
+            "Emits the paths of a shared host.",
         "haptic_ingress_callbacks" => translating(checks::ingress::report_taken_callbacks): "Checks a login's paths.",
         "haptic_ingress_guards" => translating(ingress::guards::close): "Closes the paths of an Ingress.",
         "haptic_ingress_failed_path" => translating(ingress::guards::close_failed): "Closes a path that has failed.",
