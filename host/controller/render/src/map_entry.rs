@@ -131,8 +131,19 @@ pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<Bac
 
 impl MapClaim {
     pub(crate) fn plain(map: FilePath, key: Arc<str>, value: Arc<str>) -> Self {
-        let (join, order, shadowed_by_guards, condition, overflow, backends, guard, yields, writer) =
-            Default::default();
-        Self { map, key, value, join, order, shadowed_by_guards, condition, overflow, backends, guard, yields, writer }
+        Self {
+            map,
+            key,
+            value,
+            join: None,
+            order: Box::default(),
+            shadowed_by_guards: false,
+            condition: None,
+            overflow: None,
+            backends: None,
+            guard: false,
+            yields: false,
+            writer: None,
+        }
     }
 }

@@ -4,7 +4,7 @@
 //! returns [`Pending`], the caller obtains the result and runs the engine again from the start. A run therefore depends
 //! only on its input and on the results of the environment, and edits nothing but its own copy of the request.
 //!
-//! The engine has no recursive function, so no request can overflow a thread's stack. The parsers that it calls limit
+//! The engine recurses only into values that it has parsed, so no request can overflow a thread's stack. The parsers limit
 //! nesting: JSON to 128 levels, and patterns to 250.
 #![forbid(unsafe_code)]
 

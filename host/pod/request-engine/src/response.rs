@@ -155,7 +155,7 @@ fn apply(edits: &[ResponseEdit], status: u16, reply: Option<&Reply>, headers: &m
             }
             ResponseEdit::BeginOuter => is_secret = headers.last("cache-control") == Some(b"no-store"),
             ResponseEdit::EndOuter if is_secret && headers.has("set-cookie") => {
-                headers.set("cache-control", b"no-store")
+                headers.set("cache-control", b"no-store");
             }
             ResponseEdit::Hide(_)
             | ResponseEdit::AddOnSuccess(..)

@@ -133,7 +133,7 @@ impl Translator {
         let block = &mut frame.block;
         match (directive.name.as_str(), directive.words().as_slice()) {
             ("return", words) => {
-                block.rules.push(rules::respond(words, variables, ExtraVariables::Groups(&frame.groups))?)
+                block.rules.push(rules::respond(words, variables, ExtraVariables::Groups(&frame.groups))?);
             }
             ("rewrite", words) => {
                 frame.groups.clear();

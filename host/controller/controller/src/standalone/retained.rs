@@ -33,7 +33,7 @@ pub(crate) struct RetainedDirectory {
 
 pub(super) struct Writer {
     directory: RetainedDirectory,
-    config_writer: RetainedConfigWriter,
+    retained_config: RetainedConfigWriter,
     events: Subscription,
     config: watch::Receiver<Arc<ConfigSource>>,
     last_good: Option<LastGood>,
@@ -109,8 +109,8 @@ impl Writer {
         config: watch::Receiver<Arc<ConfigSource>>,
     ) -> Self {
         let events = bus.subscribe("RetainedConfig", &[EventKind::TemplateRendered]);
-        let config_writer = RetainedConfigWriter::new(directory.modules.clone());
-        Self { directory, config_writer, events, config, last_good: None, reported: Vec::new() }
+        let retained_config = RetainedConfigWriter::new(directory.modules.clone());
+        Self { directory, retained_config, events, config, last_good: None, reported: Vec::new() }
     }
 
     /// Runs until the bus is closed.
@@ -127,14 +127,14 @@ impl Writer {
                 () = sleep_until_due(due) => {}
             }
         }
-        self.config_writer.expedite();
+        self.retained_config.expedite();
         self.sync().await;
     }
 
     async fn sync(&mut self) -> Option<Instant> {
         let config = self.config.borrow_and_update().clone();
-        let due = self.config_writer.sync(&mut self.directory, &config, self.last_good.as_ref()).await;
-        let warnings = self.config_writer.warnings();
+        let due = self.retained_config.sync(&mut self.directory, &config, self.last_good.as_ref()).await;
+        let warnings = self.retained_config.warnings();
         for warning in warnings.iter().filter(|warning| !self.reported.contains(warning)) {
             tracing::warn!(target: "haptic::config", "{warning}");
         }

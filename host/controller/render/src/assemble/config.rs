@@ -217,7 +217,7 @@ impl ConfigText {
                 BackendEdit::Removed { .. } => drop(spans.origins.remove(self.first_span + position)),
                 BackendEdit::Replaced { .. } => {}
                 BackendEdit::Inserted { origin, .. } => {
-                    spans.origins.insert(self.first_span + position, Arc::clone(origin))
+                    spans.origins.insert(self.first_span + position, Arc::clone(origin));
                 }
             }
         }

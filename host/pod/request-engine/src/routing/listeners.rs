@@ -139,7 +139,7 @@ impl Router<'_> {
                         break;
                     }
                     Candidate::Target(target) => {
-                        choice.target = (filter == CandidateFilter::All).then(|| Rc::clone(target))
+                        choice.target = (filter == CandidateFilter::All).then(|| Rc::clone(target));
                     }
                     Candidate::Conditional(conditional) => {
                         choice.key_length = conditional.key_length;

@@ -202,7 +202,7 @@ fn decode_integer(block: &mut &[u8], mask: u8) -> Result<usize> {
     let mut continues = integer == usize::from(mask);
     while continues {
         let byte = next()?;
-        integer += (usize::from(byte & 0x7f) << shift);
+        integer += usize::from(byte & 0x7f) << shift;
         shift += 7;
         continues = byte & 0x80 != 0;
     }

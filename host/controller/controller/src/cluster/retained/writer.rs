@@ -42,7 +42,7 @@ pub(crate) struct Writer {
     state: watch::Receiver<TermState>,
     /// `None` if the Secrets have to be read. A write takes it out, so an error or a cancellation discards it.
     cache: Option<Cache>,
-    config_writer: RetainedConfigWriter,
+    retained_config: RetainedConfigWriter,
     config_state: Arc<watch::Sender<Arc<ConfigState>>>,
     encoder: Encoder,
     next_checkpoint: Instant,
@@ -75,7 +75,7 @@ impl Writer {
         api: Api,
         config_updates: ConfigUpdates,
         state: watch::Receiver<TermState>,
-        config_writer: RetainedConfigWriter,
+        retained_config: RetainedConfigWriter,
         config_state: Arc<watch::Sender<Arc<ConfigState>>>,
     ) -> Self {
         let encoder = Encoder::default();
@@ -85,7 +85,7 @@ impl Writer {
             config_updates,
             state,
             cache: None,
-            config_writer,
+            retained_config,
             config_state,
             encoder,
             next_checkpoint,
@@ -121,7 +121,7 @@ impl Writer {
     /// Writes a checkpoint that is not due yet. Call it after the last term has ended.
     pub(crate) async fn flush(&mut self) {
         self.next_checkpoint = Instant::now();
-        self.config_writer.expedite();
+        self.retained_config.expedite();
         match timeout(FLUSH_TIMEOUT, self.sync()).await.unwrap_or(Err(ApiError::TimedOut(FLUSH_TIMEOUT))) {
             // In a conflict, the next leader has taken over the Secrets.
             Err(error) if !error.is_conflict() => {
@@ -163,7 +163,7 @@ impl Writer {
         }
         // A warning about a failed write stays until all writes succeed.
         if !cache.fenced && cache.accepted != Parts::Forbidden && due.is_empty() {
-            self.report(self.config_writer.warnings().into_iter().chain(self.oversize.clone()).collect());
+            self.report(self.retained_config.warnings().into_iter().chain(self.oversize.clone()).collect());
         }
         self.cache = Some(cache);
         Ok(due.into_iter().min())
@@ -181,9 +181,9 @@ impl Writer {
         let mut storage = AcceptedSecrets { secrets, stored: &mut cache.stored };
         let sync = async {
             if std::mem::replace(&mut cache.accepted, Parts::Verified) == Parts::Unverified {
-                self.config_writer.verify(&storage).await?;
+                self.retained_config.verify(&storage).await?;
             }
-            self.config_writer.sync(&mut storage, config, state.last_good.as_ref()).await
+            self.retained_config.sync(&mut storage, config, state.last_good.as_ref()).await
         };
         match sync.await {
             Ok(due) => Ok(due),
