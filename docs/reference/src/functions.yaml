@@ -1,4 +1,4 @@
-# Descriptions of the template names that `haptic functions` and the plugins do not describe.
+# Descriptions of the template names that `haptic functions` does not describe. A test compares the names with those of the engine.
 # A key is a signature. Aliases come first, separated by commas.
 variables:
   extraContext: The merged `extraContext` of the configuration and its libraries. Each of its keys is also a variable.
@@ -87,3 +87,52 @@ tests:
   "true": The value is exactly `true`.
   undefined: The value is undefined.
   upper: The string is in upper case.
+# The filters that the plugins in plugins/filters declare, in their order. A test compares each text with the plugin's own.
+plugins:
+  network:
+    - name: cidr_contains
+      text: Returns whether a network, or any network in a list, fully contains `address`, which may be an address or a network.
+    - name: cidr_collapse
+      text: Merges a list of addresses and networks into the fewest networks that cover exactly the same addresses, sorted with IPv4 first.
+    - name: cidr_normalize
+      text: "Converts an address or network to a network with its host bits cleared: `10.1.2.3/8` becomes `10.0.0.0/8`."
+    - name: ip_version
+      text: Returns the IP version, 4 or 6, of an address or network.
+  nginx:
+    - name: nginx_snippet
+      text: Translates an ingress-nginx snippet into rules, and lists the directives that it cannot translate. `context` is `location` (the default), `server` or `auth`. `variables` names the variables that other snippets define.
+  password:
+    - name: sha256_crypt
+      text: "Hashes the password as `$5$…`. `salt`: 1 to 16 characters from `./0-9A-Za-z`, unique per user. `rounds`: 1000 to 50000, default 5000."
+    - name: sha512_crypt
+      text: "Hashes the password as `$6$…`. `salt`: 1 to 16 characters from `./0-9A-Za-z`, unique per user. `rounds`: 1000 to 50000, default 5000."
+    - name: bcrypt
+      text: "Hashes the password (at most 72 bytes) as `$2b$…`, or as `$2y$…` with `variant=\"2y\"`. `salt`: exactly 16 characters from `./0-9A-Za-z`, unique per user. `cost`: 4 to 10, default 8."
+    - name: yescrypt
+      text: "Hashes the password as `$y$…`. `salt`: 1 to 16 characters from `./0-9A-Za-z`, unique per user. `cost`: 1 to 5, default 5, which uses 16 MiB."
+    - name: md5_crypt
+      text: "Hashes the password as `$1$…`. This format is weak and requires `allowWeak` in the plugin's config. `salt`: 1 to 8 characters from `./0-9A-Za-z`."
+  pick:
+    - name: json_pointer
+      text: Returns the value at the JSON Pointer `pointer` (RFC 6901), e.g. `/spec/rules/0/host`. If there is no such value, returns `default` or none.
+    - name: pick
+      text: Returns a list of all values that the JSONPath `query` (RFC 9535) selects, e.g. `$.rules[?@.port > 1024].host`. `match` and `search` are not supported.
+    - name: pick_one
+      text: Returns the single value that the JSONPath `query` selects. If it selects nothing, returns `default` or none. Fails if it selects several values.
+    - name: json_merge_patch
+      text: "Applies the JSON Merge Patch `patch` (RFC 7396): maps are merged, none removes a key, and any other value replaces the old one."
+  semver:
+    - name: semver_compare
+      text: Returns -1, 0 or 1 if the version is lower than, equal to or higher than `other`. Build metadata is ignored.
+    - name: semver_satisfies
+      text: Returns whether the version satisfies `range`, e.g. `^1.2`, `~1.2.3`, `1.*` or `>=1.2, <2`. Separate alternatives with `||`.
+    - name: semver_sort
+      text: Sorts a list of versions, oldest first, or newest first with `reverse=true`. Equal versions keep their order.
+    - name: semver_max
+      text: Returns the newest version in a list, optionally limited to `range`. Returns none if there is no such version.
+    - name: semver_min
+      text: Returns the oldest version in a list, optionally limited to `range`. Returns none if there is no such version.
+    - name: semver_part
+      text: "Returns one part of the version: `major`, `minor` or `patch` as a number, `pre` or `build` as a string, or `minor_series` as `major.minor`."
+    - name: semver_valid
+      text: Returns whether the value is a valid semantic version.

@@ -1,5 +1,5 @@
-//! Reads the metrics that the dashboards, the alerts and the documentation refer to, and compares generated files
-//! with their committed copies.
+//! Reads the metrics that the dashboards, the alerts and the documentation refer to, and compares golden files
+//! with the output of a test.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -69,8 +69,7 @@ pub fn documented(heading: &str) -> Result<BTreeMap<String, DocumentedMetric>> {
 
 /// Parses the table of the request host's metrics, which the agent serves only while a route has a check.
 pub fn documented_for_request_host() -> Result<BTreeMap<String, DocumentedMetric>> {
-    let page = read("docs/operations/request-host.md")?;
-    metrics_table(page.split_once("\n## Metrics\n").context("no heading Metrics")?.1)
+    documented("Metrics of the request host")
 }
 
 /// Parses the table at the start of `rest`, up to the next heading.

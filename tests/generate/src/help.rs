@@ -1,45 +1,47 @@
 //! Parses the output of `--help` for every visible command.
 
+use std::path::Path;
+
 use anyhow::{Context as _, Result};
 
-use crate::product::haptic;
+use crate::binary::run;
 
 /// The indentation of an option's description when it has its own lines.
 const DESCRIPTION_INDENT: &str = "          ";
 
 #[derive(Debug, Default)]
-pub(crate) struct CommandHelp {
+pub struct CommandHelp {
     /// The full name, such as `haptic plugin build`.
-    pub(crate) name: String,
-    pub(crate) about: Vec<String>,
-    pub(crate) usage: Vec<String>,
-    /// The name and summary of each subcommand.
-    pub(crate) subcommands: Vec<(String, String)>,
+    pub name: String,
+    pub about: Vec<String>,
+    pub usage: Vec<String>,
+    /// The name of each subcommand.
+    pub subcommands: Vec<String>,
     /// The positional arguments and the options.
-    pub(crate) arguments: Vec<Argument>,
-    pub(crate) examples: Vec<String>,
+    pub arguments: Vec<Argument>,
+    pub examples: Vec<String>,
     /// The other lines after the last option.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Argument {
+pub struct Argument {
     /// The argument as the help shows it, such as `-o, --output <OUTPUT>`.
-    pub(crate) syntax: String,
-    pub(crate) description: String,
-    pub(crate) default: Option<String>,
+    pub syntax: String,
+    pub description: String,
+    pub default: Option<String>,
     /// Each allowed value and its description, which may be empty.
-    pub(crate) values: Vec<(String, String)>,
+    pub values: Vec<(String, String)>,
 }
 
 /// Returns the help of `haptic` and of all its subcommands, each followed by its own subcommands.
-pub(crate) fn commands() -> Result<Vec<CommandHelp>> {
+pub fn commands(binary: &Path) -> Result<Vec<CommandHelp>> {
     let mut found = Vec::new();
     let mut pending = vec!["haptic".to_owned()];
     while let Some(name) = pending.pop() {
         let arguments: Vec<_> = name.split(' ').skip(1).chain(["--help"]).collect();
-        let command = CommandHelp::parse(&name, &haptic(&arguments)?)?;
-        pending.extend(command.subcommands.iter().rev().map(|(subcommand, _)| format!("{name} {subcommand}")));
+        let command = CommandHelp::parse(&name, &run(binary, &arguments)?)?;
+        pending.extend(command.subcommands.iter().rev().map(|subcommand| format!("{name} {subcommand}")));
         found.push(command);
     }
     Ok(found)
@@ -70,7 +72,7 @@ impl CommandHelp {
                 let (term, text) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
                 // Commands have several headings. An argument starts with `-`, `<` or `[`.
                 if term.starts_with(char::is_alphabetic) {
-                    command.subcommands.push((term.to_owned(), text.trim().to_owned()));
+                    command.subcommands.push(term.to_owned());
                 } else {
                     let mut argument = Argument { syntax: term.to_owned(), ..Argument::default() };
                     argument.describe(text.trim());
@@ -86,8 +88,12 @@ impl CommandHelp {
 
 impl Argument {
     /// Returns the short and long flags, or nothing for a positional argument.
-    pub(crate) fn flags(&self) -> impl Iterator<Item = &str> {
+    pub fn flags(&self) -> impl Iterator<Item = &str> {
         self.syntax.split([' ', ',']).filter(|word| word.starts_with('-')).map(|flag| flag.trim_end_matches('.'))
+    }
+
+    pub fn has_flag(&self, name: &str) -> bool {
+        self.flags().any(|flag| flag == name)
     }
 
     /// Adds one line of help text.

@@ -26,7 +26,6 @@ mod published;
 mod queries;
 mod quickstart;
 mod recipes;
-mod reference;
 mod release;
 mod request_plugin;
 mod restart;

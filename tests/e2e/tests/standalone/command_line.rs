@@ -8,10 +8,11 @@ mod second_run;
 use std::process::{Child, Command};
 
 use anyhow::Result;
-use haptic_e2e::{Network, eventually};
+use haptic_e2e::{Network, binary, eventually};
+use haptic_generate::help::commands;
 use haptic_test_support::scratch_path;
 
-use crate::{first_use::Directory, product::help::commands};
+use crate::first_use::Directory;
 
 /// The commands that read no file, or only a kubeconfig or the directories that they manage.
 const WITHOUT_INPUT: [&str; 6] = ["agent", "crds", "doctor", "functions", "library list", "version"];
@@ -48,10 +49,10 @@ async fn line_with(directory: &Directory, file: &str, text: &str) -> String {
 #[ignore = "make test-proxy"]
 fn every_command_has_json_output_and_takes_its_input_as_a_plain_argument() -> Result<()> {
     let mut without_input = Vec::new();
+    let commands = commands(&binary())?;
     // A command whose only usage is `NAME <COMMAND>` just groups others.
-    for command in commands()?.iter().filter(|command| !command.usage.iter().all(|usage| usage.ends_with("<COMMAND>")))
-    {
-        let output = command.arguments.iter().find(|argument| argument.flags().any(|flag| flag == "--output"));
+    for command in commands.iter().filter(|command| !command.usage.iter().all(|usage| usage.ends_with("<COMMAND>"))) {
+        let output = command.arguments.iter().find(|argument| argument.has_flag("--output"));
         let has_json = output.is_some_and(|output| output.values.iter().any(|(value, _)| value == "json"));
         assert!(has_json, "`{}` lacks `--output json`; add an `OutputOption`", command.name);
         if command.arguments.iter().all(|argument| argument.flags().next().is_some()) {

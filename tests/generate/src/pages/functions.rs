@@ -1,35 +1,47 @@
-//! The template function reference, from `haptic functions`, the built-in plugins and `functions.yaml`.
+//! Generates `docs/reference/template-functions.md` from `haptic functions` and from `functions.yaml`.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::Path};
 
-use anyhow::{Context as _, Result};
-use haptic_plugin_host::{PluginHost, PluginSettings};
+use anyhow::Result;
 use serde::Deserialize;
 
-use super::{assert_listed, code, expect_page, sentence, table};
 use crate::{
-    product::{haptic, root, templates},
-    protocol_v1::server::cache,
+    Inputs,
+    binary::run,
+    files::read_yaml,
+    markdown::{code, page, sentence, table},
 };
 
-/// Descriptions by signature. A signature may list aliases, as in `count, length`.
-type Entries = BTreeMap<String, String>;
+pub const SOURCE: &str = "docs/reference/src/functions.yaml";
 
-/// The names that the binary does not describe itself.
+/// Descriptions by signature. A signature may list aliases, as in `count, length`.
+pub type Entries = BTreeMap<String, String>;
+
+/// The names that `haptic functions` does not describe.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Notes {
-    variables: Entries,
-    functions: Entries,
-    filters: Entries,
-    tests: Entries,
+pub struct Notes {
+    pub variables: Entries,
+    pub functions: Entries,
+    pub filters: Entries,
+    pub tests: Entries,
+    /// The filters of each public plugin.
+    pub plugins: BTreeMap<String, Vec<Callable>>,
+}
+
+/// The output of `haptic functions`.
+pub struct Listing {
+    pub functions: Vec<Callable>,
+    pub filters: Vec<Callable>,
 }
 
 /// One function or filter of haptic or of a plugin.
-struct Callable {
-    name: String,
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Callable {
+    pub name: String,
     /// A description, which may start with a signature and a colon.
-    text: String,
+    pub text: String,
 }
 
 const INTRODUCTION: &str = "This page lists the built-in names that a template can use. [Templates](../haproxy/templates.md) explains the \
@@ -46,59 +58,45 @@ const METHODS: [(&str, &str); 3] = [
     ("List", "count"),
 ];
 
-#[test]
-#[ignore = "make test-proxy"]
-fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
-    let notes: Notes = serde_norway::from_str(include_str!("../../../../../docs/reference/src/functions.yaml"))
-        .context("parse functions.yaml")?;
-    let listing = haptic(&["functions"])?;
-    let (functions, filters) = (listed(&listing, "functions:"), listed(&listing, "filters:"));
-    let plugins = plugin_filters()?;
+pub fn notes(root: &Path) -> Result<Notes> {
+    read_yaml(&root.join(SOURCE))
+}
 
-    let engine = templates::names()?;
-    // A name with a dot is a method of a variable.
-    let plain = functions.iter().map(Callable::name).filter(|name| !name.contains('.'));
-    let globals = names(&notes.variables).chain(names(&notes.functions)).chain(plain);
-    // The compiler inserts this call and the filter `_assigned`. Templates do not use them.
-    let globals = globals.chain(["_called_at"]);
-    assert_listed("the globals in functions.yaml", globals, engine.globals.iter().map(String::as_str));
-    let described = filters.iter().chain(plugins.values().flatten()).map(Callable::name).chain(names(&notes.filters));
-    assert_listed(
-        "the filters in functions.yaml",
-        described.chain(["_assigned"]),
-        engine.filters.iter().map(String::as_str),
-    );
-    assert_listed("the tests in functions.yaml", names(&notes.tests), engine.tests.iter().map(String::as_str));
+pub fn listing(binary: &Path) -> Result<Listing> {
+    let output = run(binary, &["functions"])?;
+    Ok(Listing { functions: listed(&output, "functions:"), filters: listed(&output, "filters:") })
+}
 
-    let mut page = INTRODUCTION.to_owned();
-    page += &format!("\n## Variables\n{}", entries("Variable", &notes.variables));
-    page += &format!("\n## Functions\n{}", callables("Function", &functions));
-    page += "\n## Filters\n\nA filter receives the value on its left, as in `name | sha256`. \
+pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
+    let notes = notes(&inputs.root)?;
+    let listing = listing(inputs.binary()?)?;
+    let mut body = INTRODUCTION.to_owned();
+    body += &format!("\n## Variables\n{}", entries("Variable", &notes.variables));
+    body += &format!("\n## Functions\n{}", callables("Function", &listing.functions));
+    body += "\n## Filters\n\nA filter receives the value on its left, as in `name | sha256`. \
              [Escaping](../haproxy/templates.md#escaping) explains when to use\n`token`, `literal`, `log_format`, `regex_escape`, `words` and `raw`.\n";
-    page += &callables("Filter", &filters);
-    page += "\n## Methods\n\nThese work as in Python. Their results are [escaped](../haproxy/templates.md#escaping) when printed.\n";
-    page += &table(
+    body += &callables("Filter", &listing.filters);
+    body += "\n## Methods\n\nThese work as in Python. Their results are [escaped](../haproxy/templates.md#escaping) when printed.\n";
+    body += &table(
         ["Type", "Methods"],
         METHODS.iter().map(|(kind, names)| [(*kind).to_owned(), code(&names.replace(' ', "`, `"))]),
     );
-    page += "\n## Filters of the built-in plugins\n\nThese filters exist only if the configuration \
+    body += "\n## Filters of the built-in plugins\n\nThese filters exist only if the configuration \
              [uses the plugin](../plugins/README.md#use-a-plugin).\n";
-    // The filters of the routing plugins are private to the bundled libraries.
-    let is_public = |plugin: &str| root().join("plugins/filters").join(plugin).is_dir();
-    for (plugin, filters) in plugins.iter().filter(|(plugin, _)| is_public(plugin)) {
-        page += &format!(
+    for (plugin, filters) in &notes.plugins {
+        body += &format!(
             "\n### {plugin}\n\nSee the [plugin's README](../../plugins/filters/{plugin}/README.md) for details.\n"
         );
-        page += &callables("Filter", filters);
+        body += &callables("Filter", filters);
     }
-    page += &format!("\n## MiniJinja functions\n{}", entries("Function", &notes.functions));
-    page += "\n## MiniJinja filters\n\n`safe`, `escape`, `e` and `urlencode` are not available, because haptic \
+    body += &format!("\n## MiniJinja functions\n{}", entries("Function", &notes.functions));
+    body += "\n## MiniJinja filters\n\n`safe`, `escape`, `e` and `urlencode` are not available, because haptic \
              [escapes values](../haproxy/templates.md#escaping) itself.\n";
-    page += &entries("Filter", &notes.filters);
-    page += "\n## MiniJinja tests\n\nUse a test after `is`, as in `port is number`, or by name in `select`, `reject`, \
+    body += &entries("Filter", &notes.filters);
+    body += "\n## MiniJinja tests\n\nUse a test after `is`, as in `port is number`, or by name in `select`, `reject`, \
              `selectattr` and `rejectattr`. The\nsymbolic names work only in these filters.\n";
-    page += &entries("Test", &notes.tests);
-    expect_page("template-functions.md", "Template functions", &page)
+    body += &entries("Test", &notes.tests);
+    Ok(page("Template functions", &body))
 }
 
 /// Parses one section of the output of `haptic functions`.
@@ -106,27 +104,6 @@ fn listed(listing: &str, title: &str) -> Vec<Callable> {
     let lines = listing.lines().skip_while(|line| *line != title).skip(1).take_while(|line| line.starts_with(' '));
     let pairs = lines.filter_map(|line| line.trim().split_once(' '));
     pairs.map(|(name, text)| Callable { name: name.to_owned(), text: text.trim().to_owned() }).collect()
-}
-
-/// Loads the built-in filter plugins and returns the filters that they declare, by plugin.
-fn plugin_filters() -> Result<BTreeMap<String, Vec<Callable>>> {
-    let host = PluginHost::new(Some(cache()))?;
-    let mut settings = PluginSettings::default();
-    // Other tests compete for the CPU.
-    settings.limits.timeout = std::time::Duration::from_secs(20);
-    let mut found = BTreeMap::new();
-    for (name, component) in templates::filter_plugins()? {
-        let plugin = host.load(&name, &component, None, &settings)?;
-        let filters =
-            plugin.filters().iter().map(|filter| Callable { name: filter.name.clone(), text: filter.doc.clone() });
-        found.insert(name, filters.collect());
-    }
-    Ok(found)
-}
-
-/// Returns the names and aliases in the signatures.
-fn names(entries: &Entries) -> impl Iterator<Item = &str> {
-    entries.keys().flat_map(|signature| signature.split('(').next().unwrap_or_default().split(", "))
 }
 
 fn entries(title: &str, entries: &Entries) -> String {
@@ -144,10 +121,6 @@ fn callables(title: &str, callables: &[Callable]) -> String {
 // === impl Callable ===
 
 impl Callable {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn row(&self) -> [String; 2] {
         let is_signature = |text: &str| text.starts_with(&format!("{}(", self.name)) || text.starts_with("{%");
         let parts = self.text.split_once(": ").filter(|(signature, _)| is_signature(signature));

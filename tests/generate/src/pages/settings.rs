@@ -5,8 +5,12 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
-use super::{assert_listed, code, code_list, expect_page, link, table};
-use crate::product::{libraries::libraries, root};
+use crate::{
+    Inputs,
+    libraries::libraries,
+    markdown::{code, code_list, link, page, table},
+    names::ensure_listed,
+};
 
 const INTRODUCTION: &str = "\
 Set these under `spec.extraContext` of the `HAProxyTemplateConfig`, or under `config.extraContext` in the Helm chart. With the
@@ -44,17 +48,17 @@ fn format_default(default: &Value) -> String {
     }
 }
 
-#[test]
-fn page_describes_every_setting() -> Result<()> {
-    let mut page = INTRODUCTION.to_owned();
-    let libraries = libraries(&root())?;
+pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
+    let mut body = INTRODUCTION.to_owned();
+    let libraries = libraries(&inputs.root)?;
     // The library that defines each setting, and its default there.
     let mut origins: BTreeMap<&str, (String, String)> = BTreeMap::new();
     for library in &libraries {
         let name = library["metadata"]["name"].as_str().context("the library has no name")?;
-        let (defaults, schemas) = (&library["spec"]["extraContext"], &library["spec"]["extraContextSchema"]);
+        let defaults = &library["spec"]["extraContext"];
+        let schemas = &library["spec"]["extraContextSchema"];
         let own = settings(defaults).map(|(setting, _)| setting).filter(|setting| !origins.contains_key(setting));
-        assert_listed(name, settings(schemas).map(|(setting, _)| setting), own);
+        ensure_listed(name, settings(schemas).map(|(setting, _)| setting), own)?;
         let mut all = Vec::new();
         for (setting, default) in settings(defaults) {
             if let Some((origin, replaced)) = origins.get(setting) {
@@ -67,8 +71,8 @@ fn page_describes_every_setting() -> Result<()> {
             origins.insert(setting, (link(name), format_default(&defaults[setting])));
         }
         if !all.is_empty() {
-            page = format!("{page}\n## {name}\n{}", table(["Setting", "Default", "Meaning"], all));
+            body += &format!("\n## {name}\n{}", table(["Setting", "Default", "Meaning"], all));
         }
     }
-    expect_page("settings.md", "Library settings", &page)
+    Ok(page("Library settings", &body))
 }

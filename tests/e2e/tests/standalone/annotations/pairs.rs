@@ -4,6 +4,7 @@ use std::fs;
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{HaproxyBuild, on_haproxy};
+use haptic_generate::libraries::libraries_in;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -11,7 +12,6 @@ use super::{
     case::{Case, Source, merge, text},
     matrix, repository_path, run_sources,
 };
-use crate::product::libraries::libraries_in;
 
 /// An entry of [`OPTIONS`], which describes the fields.
 #[derive(Default, Deserialize)]

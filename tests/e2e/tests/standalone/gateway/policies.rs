@@ -4,13 +4,11 @@ use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, RunOptions, Shop, eventually, get, ingress, on_haproxy};
+use haptic_generate::libraries::libraries_in;
 use serde_json::{Map, Value, json};
 
 use super::{PORT, address, apply, backends, http_listener, object, open, route};
-use crate::{
-    annotations::gateway_cases_pass,
-    product::{libraries::libraries_in, root},
-};
+use crate::{annotations::gateway_cases_pass, product::root};
 
 /// Overrides that select the libraries of edition v1. Their released text knows neither RoutePolicies nor the newer options.
 const OVERRIDES: [&str; 4] = ["ingress", "annotations-read", "gateway-route", "gateway-route-rules"];

@@ -1,12 +1,13 @@
-//! Reads and renders the bundled template libraries.
+//! Renders the bundled template libraries.
 
-use std::{collections::BTreeMap, path::Path};
+use std::path::Path;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use haptic_e2e::ingress;
+use haptic_generate::libraries::libraries;
 use serde_json::{Value, json};
 
-use crate::product::{list, read, templates::config, workspace::Workspace};
+use crate::product::{templates::config, workspace::Workspace};
 
 /// The class and the Service of the Ingress that [`render`] adds.
 pub(crate) const OBJECTS: &str = "apiVersion: networking.k8s.io/v1
@@ -26,33 +27,6 @@ addressType: IPv4
 ports: [{name: http, port: 9000}]
 endpoints: [{addresses: [10.0.0.1]}]
 ";
-
-const LOAD_ORDER: &str = "base ssl ingress tcp routing route-policies route-access route-rules annotation-routes \
-    annotations ingress-nginx haproxytech haproxy-ingress gateway-listeners gateway-routes gateway metrics \
-    service-servers";
-
-/// Returns the libraries of a checkout in load order.
-pub(crate) fn libraries(checkout: &Path) -> Result<Vec<Value>> {
-    libraries_in(&checkout.join("charts/libraries"))
-}
-
-/// Returns the libraries in a directory in load order.
-pub(crate) fn libraries_in(directory: &Path) -> Result<Vec<Value>> {
-    let parse = |path: &Path| serde_norway::from_str(&read(path)?).with_context(|| format!("parse {}", path.display()));
-    let mut libraries = BTreeMap::new();
-    for path in list(directory)? {
-        let library: Value = parse(&path)?;
-        let position = LOAD_ORDER.split(' ').position(|name| library["metadata"]["name"] == name);
-        libraries.insert(position.with_context(|| format!("add {} to LOAD_ORDER", path.display()))?, library);
-    }
-    Ok(libraries.into_values().collect())
-}
-
-/// Returns the text of all templates in a library that make up haproxy.cfg.
-pub(crate) fn template_text(library: &Value) -> String {
-    let snippets = library["spec"]["templateSnippets"].as_object().into_iter().flat_map(serde_json::Map::values);
-    snippets.chain([&library["spec"]["haproxyConfig"]]).filter_map(|entry| entry["template"].as_str()).collect()
-}
 
 /// Renders haproxy.cfg from all libraries of a checkout, additional snippets and one Ingress. Fails on any finding.
 pub(crate) fn render(checkout: &Path, snippets: Value, annotations: &[(&str, &str)]) -> Result<String> {

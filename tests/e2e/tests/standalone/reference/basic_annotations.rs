@@ -1,15 +1,15 @@
 //! Compares the keys that the native table marks as `basic` with those that the library `ingress` reads.
 
 use anyhow::{Context as _, Result};
+use haptic_generate::{libraries::libraries, names::ensure_listed};
 use serde_json::{Value, json};
 
-use super::assert_listed;
-use crate::product::{between, libraries, read, root};
+use crate::product::{between, libraries::render, read, root};
 
 const TABLE: &str = "the basic keys in charts/libraries/annotations.yaml";
 
 fn library(name: &str) -> Result<Value> {
-    let mut all = libraries::libraries(&root())?.into_iter();
+    let mut all = libraries(&root())?.into_iter();
     all.find(|library| library["metadata"]["name"] == name).with_context(|| format!("no library {name}"))
 }
 
@@ -33,7 +33,7 @@ fn table_marks_exactly_the_annotations_that_the_library_reads() -> Result<()> {
     let constant = |start| between(&source, start, "];\n").next().context("basic.rs lacks a list of annotations");
     let backend = constant("const BACKEND")?.split('"').skip(1).step_by(2);
     let policy = constant("const POLICY")?.lines().filter_map(|row| row.split('"').nth(3));
-    assert_listed(TABLE, keys.iter().map(|(key, _)| key.as_str()), backend.chain(policy));
+    ensure_listed(TABLE, keys.iter().map(|(key, _)| key.as_str()), backend.chain(policy))?;
     Ok(())
 }
 
@@ -44,16 +44,16 @@ fn table_lists_exactly_the_balancing_algorithms() -> Result<()> {
     let (_, entry) = keys.iter().find(|(key, _)| key == "load-balance").context("no load-balance key")?;
     let pattern =
         between(&source, "checked(\"load-balance\", text, \"", "\"").next().context("no load-balance pattern")?;
-    assert_listed(TABLE, entry["pattern"].as_str().context("no pattern")?.split('|'), pattern.split('|'));
+    ensure_listed(TABLE, entry["pattern"].as_str().context("no pattern")?.split('|'), pattern.split('|'))?;
     let documented = entry["expected"].as_str().context("no expected text")?.replace(" or ", ", ");
-    assert_listed(TABLE, documented.split(", "), pattern.split('|'));
+    ensure_listed(TABLE, documented.split(", "), pattern.split('|'))?;
     Ok(())
 }
 
 #[test]
 #[ignore = "make test-proxy"]
 fn documented_values_change_the_output_unless_they_are_the_default() -> Result<()> {
-    let plain = libraries::render(&root(), json!({}), &[])?;
+    let plain = render(&root(), json!({}), &[])?;
     for (key, entry) in basic_keys()?.into_iter().filter(|(key, _)| !is_tested_with_requests(key)) {
         let text = entry["text"].as_str().context("no text")?;
         let default = between(text, "The default is `", "`").next().unwrap_or("false");
@@ -65,7 +65,7 @@ fn documented_values_change_the_output_unless_they_are_the_default() -> Result<(
             _ => entry["pattern"].as_str().with_context(|| format!("add an example for {key}"))?.split('|').collect(),
         };
         for value in values {
-            let output = libraries::render(&root(), json!({}), &[(&format!("haptic.rs/{key}"), value)])?;
+            let output = render(&root(), json!({}), &[(&format!("haptic.rs/{key}"), value)])?;
             assert_eq!(output == plain, value == default, "{key}: {value}");
         }
     }

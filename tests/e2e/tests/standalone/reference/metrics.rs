@@ -1,60 +1,32 @@
-//! The metrics reference, from scrapes of the binary and the notes in `metrics.yaml`.
+//! Compares `metrics.yaml` with scrapes of the binary.
 
-use std::collections::BTreeSet;
+use anyhow::Result;
+use haptic_generate::{
+    markdown::sentence,
+    names::ensure_listed,
+    pages::metrics::{SOURCE, sections},
+};
 
-use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::Metric;
-use serde::Deserialize;
-
-use super::{assert_listed, code, expect_page, sentences, table};
-use crate::product::listeners::all_metrics;
-
-/// A part of the page, with one table.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Section {
-    /// The Markdown before the table.
-    text: String,
-    metrics: Vec<MetricRow>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct MetricRow {
-    name: String,
-    /// Facts in addition to the metric's help text.
-    #[serde(default)]
-    note: String,
-    /// The labels of a family that may have no sample in this test.
-    labels: Option<BTreeSet<String>>,
-}
+use crate::product::{listeners::all_metrics, root};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test"]
 async fn page_matches_the_exported_metrics() -> Result<()> {
-    let sections: Vec<Section> = serde_norway::from_str(include_str!("../../../../../docs/reference/src/metrics.yaml"))
-        .context("parse metrics.yaml")?;
+    // No route has a check here. The tests in `request_checks` cover the metrics of the request host.
+    let sections = sections(&root())?.into_iter().filter(|section| !section.needs_request_host);
+    let listed: Vec<_> = sections.flat_map(|section| section.metrics).collect();
     let families = all_metrics().await?.families;
-    let listed = sections.iter().flat_map(|section| &section.metrics).map(|entry| entry.name.as_str());
-    assert_listed("docs/reference/src/metrics.yaml", listed, families.keys().map(String::as_str));
-
-    let mut parts = Vec::new();
-    for section in &sections {
-        let rows = section.metrics.iter().map(|entry| row(entry, &families[&entry.name]));
-        let rows = rows.collect::<Result<Vec<_>>>()?;
-        parts.push(format!("{}{}", section.text, table(["Metric", "Type", "Labels", "Description"], rows)));
+    ensure_listed(SOURCE, listed.iter().map(|row| row.name.as_str()), families.keys().map(String::as_str))?;
+    for row in &listed {
+        let name = &row.name;
+        let metric = &families[name];
+        assert_eq!(row.kind, metric.kind, "update the type of {name} in {SOURCE}");
+        assert_eq!(row.help, sentence(&metric.help), "update the help of {name} in {SOURCE}");
+        if metric.samples.is_empty() {
+            assert!(!row.labels.is_empty(), "{name} has no sample: list its labels in {SOURCE}");
+        } else {
+            assert_eq!(row.labels, metric.labels(), "update the labels of {name} in {SOURCE}");
+        }
     }
-    expect_page("metrics.md", "Metrics", &parts.join("\n"))
-}
-
-fn row(entry: &MetricRow, metric: &Metric) -> Result<[String; 4]> {
-    let name = &entry.name;
-    let labels = if metric.samples.is_empty() {
-        entry.labels.clone().with_context(|| format!("{name} has no sample: list its labels in metrics.yaml"))?
-    } else {
-        metric.labels()
-    };
-    ensure!(entry.labels.as_ref().is_none_or(|listed| *listed == labels), "{name} has the labels {labels:?}");
-    let labels = labels.into_iter().collect::<Vec<_>>().join(", ");
-    Ok([code(name), metric.kind.clone(), labels, sentences([&metric.help, &entry.note])])
+    Ok(())
 }

@@ -4,17 +4,16 @@
 use std::{collections::BTreeSet, env, fs, path::PathBuf};
 
 use anyhow::{Context as _, Result};
+use haptic_e2e::binary;
+use haptic_generate::{
+    help, libraries,
+    schema::{self, strings, text},
+};
 use haptic_test_support::releases;
 use serde_json::{Map, Value, json};
 
 use super::assert_kept;
-use crate::product::{
-    between, help, libraries,
-    listeners::Listeners,
-    read, root,
-    schema::{self, strings},
-    templates,
-};
+use crate::product::{between, libraries::render, listeners::Listeners, read, root, templates};
 
 const RECORD_FROM: &str = "HAPTIC_RECORD_FROM";
 const RECORD_TO: &str = "HAPTIC_RECORD_TO";
@@ -53,15 +52,11 @@ fn words_in_any_case(schema: &Value) -> Vec<String> {
     words.flat_map(|word| [word.to_uppercase(), word[..1].to_uppercase() + &word[1..], word]).collect()
 }
 
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
 #[test]
 #[ignore = "make test-proxy, core"]
 fn commands_and_flags_are_kept() -> Result<()> {
     let mut names = BTreeSet::new();
-    for command in help::commands()? {
+    for command in help::commands(&binary())? {
         for argument in &command.arguments {
             let flags: Vec<_> = argument.flags().map(|flag| format!("{} {flag}", command.name)).collect();
             let owner = flags.last().unwrap_or(&command.name);
@@ -77,7 +72,7 @@ fn commands_and_flags_are_kept() -> Result<()> {
 #[ignore = "make test-proxy, core"]
 fn crd_fields_are_kept() -> Result<()> {
     let mut names = BTreeSet::new();
-    for crd in schema::crds()? {
+    for crd in schema::crds(&binary())? {
         let kind = text(&crd["spec"]["names"]["kind"]);
         let resources = strings(&crd["spec"]["names"]["shortNames"]).chain([text(&crd["metadata"]["name"])]);
         names.extend(resources.map(|name| format!("{kind} resource {name}")));
@@ -159,7 +154,7 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
     hooks.retain(|hook| !hook.starts_with('_'));
     let marker = |hook: &str| format!("# added to {hook}\n");
     let snippets = hooks.iter().map(|hook| (format!("{hook}/99-test"), json!({ "template": marker(hook) })));
-    let output = libraries::render(&checkout(), snippets.collect(), &[])?;
+    let output = render(&checkout(), snippets.collect(), &[])?;
     names.extend(hooks.iter().filter(|hook| output.contains(&marker(hook))).map(|hook| format!("hook {hook}")));
     check("libraries.txt", names)
 }
@@ -168,11 +163,11 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy, core"]
 fn annotations_keep_their_effect() -> Result<()> {
-    let plain = libraries::render(&checkout(), json!({}), &[])?;
+    let plain = render(&checkout(), json!({}), &[])?;
     for (_, line) in releases::names("annotations.txt") {
         let (annotation, effect) = line.split_once(" => ").with_context(|| format!("`{line}` has no effect"))?;
         let annotation = annotation.split_once(": ").with_context(|| format!("`{line}` has no value"))?;
-        let output = libraries::render(&checkout(), json!({}), &[annotation])?;
+        let output = render(&checkout(), json!({}), &[annotation])?;
         assert!(output.matches(effect).count() > plain.matches(effect).count(), "{line}\n{output}");
     }
     Ok(())
