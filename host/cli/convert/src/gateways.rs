@@ -60,7 +60,9 @@ impl<'a> GatewayPlan<'a> {
         installation: &'a TargetInstallation,
         names: &mut NameAllocator,
     ) -> Self {
-        let (validating, by_host, listeners) = Default::default();
+        let validating = BTreeMap::new();
+        let by_host = BTreeMap::new();
+        let listeners = BTreeMap::new();
         let existing = existing_listeners(sources, installation);
         let mut gateways = Self { installation, validating, by_host, listeners, existing };
         let rules = || {

@@ -172,7 +172,9 @@ fn read(
     let mut sources = Vec::new();
     for mut ingress in ingresses {
         let outline: Option<Outline> = ingress.outline.take().map(serde_json::from_value).transpose()?;
-        let (own_rules, rules, attempt_remarks) = Default::default();
+        let own_rules = Vec::new();
+        let rules = Vec::new();
+        let attempt_remarks = Remarks::default();
         let is_converted = ingress.is_selected;
         let is_served = outline.is_some();
         let mut source = SourceIngress {

@@ -24,7 +24,8 @@ struct Generations<T> {
 
 impl<T> Cache<T> {
     pub fn new(limit: usize) -> Self {
-        let (current, previous) = Default::default();
+        let current = HashMap::default();
+        let previous = HashMap::default();
         Self { generations: RefCell::new(Generations { current, previous, current_bytes: 0 }), limit }
     }
 

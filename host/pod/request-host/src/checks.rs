@@ -36,7 +36,8 @@ struct RemovedCheck {
 
 impl Checks {
     pub(crate) fn new(missing: Counter) -> Self {
-        let (by_id, removed) = Default::default();
+        let by_id = RwLock::default();
+        let removed = Mutex::default();
         Self { by_id, removed, is_ready: AtomicBool::new(false), missing, uploads: Uploads::default() }
     }
 

@@ -106,7 +106,11 @@ impl CpuClock {
 
 impl WorkMeter {
     pub(crate) fn new() -> Self {
-        let (total, uncharged, cached, is_slow, deadline) = Default::default();
+        let total = Duration::ZERO;
+        let uncharged = Duration::ZERO;
+        let cached = Duration::ZERO;
+        let is_slow = false;
+        let deadline = None;
         Self { measured_until: Instant::now(), total, uncharged, cached, slice: FIRST_SLICE, is_slow, deadline }
     }
 

@@ -159,7 +159,9 @@ impl PluginHost {
         let linker = linker(&engine).map_err(HostError::Runtime)?;
         let cache = cache_dir.map(|dir| Cache::open(&dir, &engine)).transpose()?;
         let ticker = Ticker::start(engine.clone()).map_err(HostError::Ticker)?;
-        let (embedded, compiled, totals) = Default::default();
+        let embedded = Vec::new();
+        let compiled = Mutex::default();
+        let totals = AllTotals::default();
         Ok(Self { engine, linker, ticker, cache, embedded, compiled, compiler, totals })
     }
 

@@ -68,7 +68,11 @@ enum MatchKind {
 
 impl<'a, 'r> OfflineEnvironment<'a, 'r> {
     pub(crate) fn new(render: &'a mut RenderLookups<'r>, server_name: Option<&'a str>) -> Self {
-        let (steps, tried, latest, scenario, details) = Default::default();
+        let steps = Vec::new();
+        let tried = Vec::new();
+        let latest = None;
+        let scenario = None;
+        let details = EffectDetails::default();
         Self { render, server_name, is_moved_path: false, steps, tried, latest, scenario, details }
     }
 

@@ -153,7 +153,9 @@ impl<'a> Route<'a> {
         let metadata = input.metadata()?;
         let spec = &input.item["spec"];
         let settings = &input.settings;
-        let (hostnames, policies, inheritance) = Default::default();
+        let hostnames = Vec::new();
+        let policies = Vec::new();
+        let inheritance = IngressInheritance::default();
         Ok(Self { kind, metadata, spec, hostnames, settings, policies, inheritance, has_certificate: false })
     }
 

@@ -183,7 +183,9 @@ impl AnnotationInput {
         namespace: &str,
         settings: AnnotationSettings,
     ) -> Self {
-        let (spec, defaults, resolved) = Default::default();
+        let spec = Spec::default();
+        let defaults = Options::default();
+        let resolved = LookupResults::default();
         Self {
             annotations,
             tables,

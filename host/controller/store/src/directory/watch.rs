@@ -104,7 +104,9 @@ impl Watcher {
         for target in targets {
             inner.watch(target, RecursiveMode::NonRecursive).map_err(failed(target))?;
         }
-        let (pending, incomplete, rescans) = Default::default();
+        let pending = None;
+        let incomplete = BTreeMap::new();
+        let rescans = BTreeMap::new();
         Ok(Self { events, pending, pending_since: Instant::now(), incomplete, rescans, overflowed, _inner: inner })
     }
 

@@ -68,7 +68,8 @@ struct PendingUpload<'a>(&'a UploadServer, Instant);
 
 impl UploadServer {
     pub(super) fn new(host_socket: &Path) -> Arc<Self> {
-        let (pending, listener) = Default::default();
+        let pending = Mutex::default();
+        let listener = Mutex::default();
         Arc::new(Self { host_socket: host_socket.to_owned(), budget: FairBudget::new(BUDGET_BYTES), pending, listener })
     }
 

@@ -96,7 +96,12 @@ fn in_regex_mode(path: &Path) -> Vec<(Option<Match>, bool)> {
 
 impl<'a> IngressPath<'a> {
     fn new(field: String, host: Option<&str>, backend: &'a Value) -> Self {
-        let (matching, claimed, yields, is_root, problem, warning) = Default::default();
+        let matching = Match::default();
+        let claimed = Vec::new();
+        let yields = false;
+        let is_root = false;
+        let problem = None;
+        let warning = None;
         let host = host.map(str::to_owned);
         let text = "/".to_owned();
         Self {

@@ -7,8 +7,8 @@ use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use haptic_e2e::{CONFIG, Curl, Haptic, HttpResponse, Shop, builds, eventually, get, ingress, within};
-use haptic_generate::libraries::libraries_in;
 use haptic_editions::REPLACEABLE_SNIPPETS;
+use haptic_generate::libraries::libraries_in;
 use serde_json::{Value, json};
 
 use super::{FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, fixture, is_since};
