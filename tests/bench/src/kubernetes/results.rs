@@ -47,8 +47,7 @@ impl Results {
 
     /// The previous release is only in the ratios.
     fn tables(&self) -> [Table; 3] {
-        let headings =
-            ["Routes", "New route", "Endpoint change", "Certificate renewal", "haptic's share: new route", "endpoint"];
+        let headings = ["Routes", "New route", "Endpoint change", "Certificate renewal"];
         let mut changes = Table::new("changes", &headings);
         let mut sizing =
             Table::new("sizing", &["Routes", "Controller", "HAProxy master and worker", "Agent", "Cold start"]);
@@ -59,9 +58,7 @@ impl Results {
             let cell =
                 |kind, figure: fn(&ChangeTimes) -> Duration| milliseconds(figure(measurement.changes.get(&kind)?));
             let latencies = ChangeKind::ALL.map(|kind| cell(kind, |times| times.latency.median()));
-            let shares =
-                [ChangeKind::NewRoute, ChangeKind::Endpoint].map(|kind| cell(kind, |times| times.own_share.median()));
-            changes.push(&scenario.label(), latencies.into_iter().chain(shares));
+            changes.push(&scenario.label(), latencies);
             if scenario.product == Product::Haptic {
                 let memory = measurement.memory_kib.map(|kib| kib.map(|kib| format!("{} MiB", kib / 1024)));
                 sizing.push(&scenario.label(), memory.into_iter().chain([Some(seconds(measurement.cold_start))]));
