@@ -56,4 +56,4 @@
   meaning: The directory that `~` means in these defaults.
 - name: HAPTIC_OUT_OF_DATE_FILE
   commands: "`agent`"
-  meaning: A file that makes the pod [unready](../operations/controller.md#unreachable-pods) while it has content.
+  meaning: A file that makes the pod [unready](../operations/components.md#unreachable-pods) while it has content.

@@ -12,13 +12,13 @@
       cause: >-
         The configuration, a library or a plugin object is missing or invalid: a field is wrong, a template does not compile, or a watched
         resource does not exist. The webhook also uses it for a change that it could not validate.
-      fix: Correct the field or template line in the message. `haptic validate` reproduces the [load gate](../operations/load-gate.md).
+      fix: Correct the field or template line in the message. `haptic validate` reproduces the [load gate](../operations/validation.md#the-load-gate).
     DuplicateObject:
       cause: Two manifests declare the same object. The message names the one that is used.
       fix: Remove or rename one of them.
     FetchFailed:
       cause: >-
-        A URL of [`http.fetch`](../haproxy/external-content.md) could not be fetched, or its content was rejected. The last good content, if any,
+        A URL of [`http.fetch`](../haproxy/templates.md#external-content) could not be fetched, or its content was rejected. The last good content, if any,
         stays active. It also reports a check that has no [keys](../routing/authentication.md#keys) of its identity provider.
       fix: Check the server and its content. The fetch is retried.
     FetchPending:
@@ -37,7 +37,7 @@
     PluginFailed:
       cause: A plugin cannot be loaded, trapped, exceeded a limit or violated its contract, or a pod has not loaded a check.
       fix: >-
-        Read the plugin's [status](../plugins/sources.md#status), raise its [limits](../plugins/sandbox.md#call-limits), or fix it. For a
+        Read the plugin's [status](../plugins/README.md#status), raise its [limits](../plugins/sandbox.md#call-limits), or fix it. For a
         check, read the agent's log.
     ReadFailed:
       cause: >-
@@ -47,7 +47,7 @@
     RefusedByHAProxy:
       cause: >-
         HAProxy rejected a line or a file, or a pod [cannot bind a port](../operations/recovery.md#busy-ports). The output of the object
-        is [quarantined](../operations/isolation.md#quarantine).
+        is [quarantined](../operations/validation.md#quarantine).
       fix: Correct the object or the template line in the message, or free the port. In your own template, validate the value.
     RefusedByValidator:
       cause: A validator plugin reported an error or a warning about the rendered files.
@@ -59,13 +59,13 @@
       fix: Change or remove one of the two objects, or give both the same access control.
     TemplateFailed:
       cause: >-
-        A template failed, for example on an undefined name. Only its object is [skipped](../operations/isolation.md). If the error belongs to no
+        A template failed, for example on an undefined name. Only its object is [skipped](../operations/validation.md#isolation). If the error belongs to no
         object, nothing new is deployed.
       fix: Correct the template line in the message, or the object that lacks the field.
     TemplateWarning:
       cause: >-
         A template called `warn(…)`, or HAProxy printed a warning. The bundled libraries use it for annotations of a controller whose
-        library is not loaded. It also reports that an object [keeps its last good version](../operations/isolation.md#keeping-the-last-good-version).
+        library is not loaded. It also reports that an object [keeps its last good version](../operations/validation.md#keeping-the-last-good-version).
       fix: Follow the finding's next step.
     UnresolvedReference:
       cause: >-
@@ -75,7 +75,7 @@
     UnsafeValue:
       cause: >-
         A value cannot be [escaped](../haproxy/templates.md#escaping) for the place where a template prints it, or exceeds
-        [HAProxy's limit](../operations/isolation.md#limits) for that place.
+        [HAProxy's limit](../operations/validation.md#limits) for that place.
       fix: Correct or shorten the value. In your own template, use the filter for that place.
     WriteFailed:
       cause: >-
@@ -143,7 +143,7 @@
     HostnameConflict:
       cause: >-
         Two listeners of a Gateway have the same port and host name. On a shared Gateway, it is also the status of a route whose host
-        [another object has](../routing/gateway-addresses.md#who-gets-a-host).
+        [another object has](../routing/gateway-api.md#who-gets-a-host).
       fix: Change the port or the host name of one of them.
     Invalid:
       cause: >-
@@ -202,7 +202,7 @@
       cause: >-
         A listener's port is invalid, belongs to haptic or to another Gateway, or is not a port that a shared Gateway can use. Or all pod
         ports for Gateways are in use.
-      fix: Choose another port, give each Gateway an [address](../routing/gateway-addresses.md), or raise `gateway_ports.count`.
+      fix: Choose another port, give each Gateway an [address](../routing/gateway-api.md#a-service-for-each-gateway), or raise `gateway_ports.count`.
     ProtocolConflict:
       cause: Two listeners of a Gateway use one port for protocols that cannot share it.
       fix: Change one of the ports.
@@ -213,7 +213,7 @@
       cause: >-
         A Gateway's Service keeps a field that Kubernetes cannot change. Or it keeps its address and serves nothing, because the
         GatewayClass is missing or belongs to another controller.
-      fix: Restore the setting or the class, or delete the Service, which [releases the address](../routing/gateway-addresses.md#when-an-address-is-released).
+      fix: Restore the setting or the class, or delete the Service, which [releases the address](../routing/gateway-api.md#when-an-address-is-released).
     TargetNotFound:
       cause: The target of a RoutePolicy does not exist, or a policy's `sectionName` names no listener, rule or port.
       fix: Create the target, or correct `spec.targetRefs`.
@@ -256,7 +256,7 @@
       fix: Wait. If it persists, follow the message, and read the [conditions](conditions.md#haproxytemplateconfig) of the configuration.
     UnsupportedVersion:
       cause: The Gateway API CRDs are of a release that haptic is not tested with. Their objects are still served.
-      fix: Install the CRDs of a [supported release](support.md).
+      fix: Install the CRDs of a [supported release](../operations/upgrading.md#supported-versions).
 
 - text: |
     ## Offline commands

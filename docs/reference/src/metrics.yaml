@@ -141,7 +141,7 @@
     - name: haptic_retained_config_active
       type: gauge
       help: Whether this replica deployed the retained configuration to a pod and still cannot render.
-      note: See [Retained configuration](../operations/retained-configuration.md).
+      note: See [Retained configuration](../operations/recovery.md#retained-configuration).
     - name: haptic_controller_reinitializations_total
       type: counter
       labels: [result]
@@ -306,7 +306,7 @@
 - text: |
     ## Metrics of certificates
 
-    The controller exports these metrics if it [issues certificates](../operations/certificates.md).
+    The controller exports these metrics if it [issues certificates](../operations/components.md#built-in-issuer).
   metrics:
     - name: haptic_certificate_expiry_timestamp_seconds
       type: gauge
@@ -465,7 +465,7 @@
     - name: haptic_request_plugin_events_total
       type: counter
       labels: [check, event, label, namespace]
-      note: The [counters of plugins](../plugins/grants.md#counters-and-log-fields).
+      note: The [counters of plugins](../plugins/requests.md#counters-and-log-fields).
     - name: haptic_request_host_sandboxed
       type: gauge
       note: 1 if the whole sandbox applies.

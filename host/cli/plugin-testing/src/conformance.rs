@@ -1,7 +1,7 @@
 //! Conformance checks of the plugin contract.
 //!
 //! A check is a named function from a [`CheckContext`] to an outcome with a message. [`CONFORMANCE_CHECKS`] lists them.
-//! `docs/reference/plugin-tests.md` explains each one, and a test keeps the two in sync.
+//! `docs/plugins/testing.md` explains each one, and a test keeps the two in sync.
 
 mod answers;
 mod config;
