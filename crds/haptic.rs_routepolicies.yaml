@@ -1156,7 +1156,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               repeatableRequests:
-                description: Reuses connections to the backend for POST, PUT, DELETE and gRPC too. A client may then repeat a request whose pod has failed.
+                description: Reuses connections to the backend for POST, PUT, DELETE and gRPC also where haptic would open a new one. A client may then repeat a request whose pod has failed.
                 type: boolean
               replaceCookieDomain:
                 description: Rewrites the `Domain` of the backend's cookies.
@@ -1404,7 +1404,7 @@ spec:
                 - message: must be `address`, `header:NAME` or `claim:NAME`
                   rule: 'self.matches(r''''''^\s*(?:(?i:address|header: ?[A-Za-z0-9._-]{1,128}|claim: ?[!-~]{1,256}))\s*$'''''')'
               slowStart:
-                description: Raises a new endpoint's share of the requests from nothing to all of it over this time. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
+                description: Raises a new endpoint's weight from about 6 % to its full value over this time. The value is a duration with units, such as 500ms, 30s, 1h30m or 7d.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:

@@ -717,11 +717,11 @@ spec:
           repeatable-requests:
             form: boolean
             reload: true
-            text: Reuses connections to the backend for POST, PUT, DELETE and gRPC too. A client may then repeat a request whose pod has failed.
+            text: Reuses connections to the backend for POST, PUT, DELETE and gRPC also where haptic would open a new one. A client may then repeat a request whose pod has failed.
           slow-start:
             form: duration
             max: 3600000
-            text: Raises a new endpoint's share of the requests from nothing to all of it over this time.
+            text: Raises a new endpoint's weight from about 6 % to its full value over this time.
           outlier-errors:
             form: integer
             max: 1000

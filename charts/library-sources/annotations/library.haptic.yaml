@@ -197,8 +197,8 @@ spec:
           check-port: {form: integer, min: 1, max: 65535, text: "Enables health checks on this port."}
           check-rise: {form: integer, min: 1, max: 1000, text: "The passed checks after which a server is up. The default is 2."}
           check-fall: {form: integer, min: 1, max: 1000, text: "The failed checks after which a server is down. The default is 3."}
-          repeatable-requests: {form: boolean, reload: true, text: "Reuses connections to the backend for POST, PUT, DELETE and gRPC too. A client may then repeat a request whose pod has failed."}
-          slow-start: {form: duration, max: 3600000, text: "Raises a new endpoint's share of the requests from nothing to all of it over this time."}
+          repeatable-requests: {form: boolean, reload: true, text: "Reuses connections to the backend for POST, PUT, DELETE and gRPC also where haptic would open a new one. A client may then repeat a request whose pod has failed."}
+          slow-start: {form: duration, max: 3600000, text: "Raises a new endpoint's weight from about 6 % to its full value over this time."}
           outlier-errors: {form: integer, max: 1000, text: "Ejects an endpoint after this many 5xx responses or failed connections in a row. `0`, the default, never ejects."}
           outlier-ejection-time: {form: duration, min: 1000, max: 3600000, text: "How long `outlier-errors` ejects an endpoint. The default is 30 s."}
           fallback-service: {form: service, text: "Serves the requests while a backend has no ready endpoints, and the pages of `error-statuses`."}
