@@ -24,7 +24,7 @@ fn register_libraries_with_new_rows() {
     let read = |library: &BundledLibrary| {
         let mut text = fs::read_to_string(repository_path(format!("charts/libraries/{}.yaml", library.name))).unwrap();
         if library.name == "annotations" {
-            let first_row = "\n          allow-list: ";
+            let first_row = "\n          allow-list:\n";
             assert!(text.contains(first_row), "the native table has another layout");
             text = text.replacen(first_row, &format!("\n          {}{first_row}", NEW_ROWS.join("\n          ")), 1);
         }
