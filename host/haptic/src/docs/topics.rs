@@ -48,7 +48,7 @@ fn resolve_with<'a>(topic: &'a str, moves: &[Move]) -> Option<PageLink<'a>> {
     Some(PageLink { page, anchor })
 }
 
-/// Finds a page by its path, its topic, an old topic, or a last part that only one topic or old topic has, in this order.
+/// Finds a page by its path, its topic, an old topic, or a last part that only one topic has, in this order.
 fn find_page(name: &str, moves: &[Move]) -> Option<PageLink<'static>> {
     let topic = normalize_topic(name);
     let last_part = format!("/{topic}");
@@ -59,7 +59,6 @@ fn find_page(name: &str, moves: &[Move]) -> Option<PageLink<'static>> {
         .map(whole)
         .or_else(|| moved_pages().find(|moved| moved.old_topic == topic).map(|moved| moved.target))
         .or_else(|| only(Page::all().filter(|page| page.topic().ends_with(&last_part))).map(whole))
-        .or_else(|| only(moved_pages().filter(|moved| moved.old_topic.ends_with(&last_part))).map(|moved| moved.target))
 }
 
 fn parse(text: &'static str) -> Vec<Move> {
