@@ -364,7 +364,7 @@ fn collect(root: &Path, directory: &Path, files: &mut Vec<File>) {
 // === impl Case ===
 
 impl Case {
-    fn of_exchange(config: Value, file: String, now: u64) -> Self {
+    fn from_exchange(config: Value, file: String, now: u64) -> Self {
         let description = String::new();
         Self { description, config, file: Some(file), now, calls: Vec::new(), expect: None, haproxy: None }
     }

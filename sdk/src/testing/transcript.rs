@@ -67,13 +67,13 @@ pub(super) fn check(place: &str, text: &str, run: &impl Fn(&Case, Vec<File>) -> 
             failures.push(format!("{place}: exchange {number} has no file to check"));
             continue;
         };
-        let case = Case::of_exchange(exchange.config, checked.path.clone(), exchange.now);
+        let case = Case::from_exchange(exchange.config, checked.path.clone(), exchange.now);
         let mut files: Vec<File> =
             exchange.request.files.into_iter().map(|RequestFile { path, content, .. }| file(&path, content)).collect();
         files.sort_by(|a, b| a.path().cmp(b.path()));
         let expected = Expected::Report { result, warnings, errors };
         match run(&case, files) {
-            Outcome::Report(outcome) => match outcome.map(expected_of) {
+            Outcome::Report(outcome) => match outcome.map(to_expected) {
                 Ok(actual) if actual == expected => {}
                 actual => failures.push(format!(
                     "{place}: exchange {number}\n  expected {expected:?}\n  but got  {}",
@@ -86,7 +86,7 @@ pub(super) fn check(place: &str, text: &str, run: &impl Fn(&Case, Vec<File>) -> 
     (!failures.is_empty()).then(|| failures.join("\n"))
 }
 
-fn expected_of(report: Report) -> Expected {
+fn to_expected(report: Report) -> Expected {
     let result = report.verdict();
     let (warnings, errors) = report.into_findings();
     Expected::Report { result, warnings, errors }

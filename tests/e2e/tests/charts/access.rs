@@ -106,8 +106,8 @@ fn roles_match_haptic_rbac_and_have_no_wildcards() -> Result<()> {
         let needed = rbac(&rendered, binding)?;
         // The aggregated roles are for users.
         let is_aggregated = |object: &Value| object["metadata"]["labels"].to_string().contains("/aggregate-to-");
-        let of_controller: Vec<_> = rendered.iter().filter(|object| !is_aggregated(object)).cloned().collect();
-        let found = grants(&of_controller);
+        let controller_objects: Vec<_> = rendered.iter().filter(|object| !is_aggregated(object)).cloned().collect();
+        let found = grants(&controller_objects);
         assert_eq!(found, grants(&needed), "{}", case.name);
         assert_eq!(bindings(&rendered), bindings(&needed), "{}", case.name);
         assert!(found.iter().all(|grant| grant.iter().all(|part| part != "*")), "{}: {found:?}", case.name);

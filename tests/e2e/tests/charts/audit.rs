@@ -136,8 +136,8 @@ async fn rbac_allows_every_request_and_has_no_unused_permission() -> Result<()> 
         .collect();
     assert!(denied.is_empty(), "denied requests: {denied:#?}");
     // This release's own rules must cover each request. Non-resource URLs are open to all clients.
-    let of_resources = requested.iter().filter(|requested| !requested.permission.resource.starts_with('/'));
-    let uncovered: Vec<_> = of_resources
+    let resource_requests = requested.iter().filter(|requested| !requested.permission.resource.starts_with('/'));
+    let uncovered: Vec<_> = resource_requests
         .filter(|requested| !permissions.iter().any(|permission| permission.covers(&requested.permission)))
         .collect();
     assert!(uncovered.is_empty(), "requests that no rule of the release allows: {uncovered:#?}");

@@ -115,18 +115,18 @@ async fn documented_metrics_are_exported_and_updated() -> Result<()> {
     let agents = scrape_pods(&stack, HAPROXY, AGENT).await?;
     let exporters = scrape_pods(&stack, HAPROXY, EXPORTER).await?;
     check_documented(&documented("Metrics of the controller")?, &controllers);
-    let mut of_agents = documented("Metrics of the agent")?;
+    let mut agent_metrics = documented("Metrics of the agent")?;
     let page = documented("Metrics of the controller")?;
     let shared = page.into_iter().filter(|(name, _)| name.starts_with("process_") || name == "haptic_build_info");
-    of_agents.extend(shared);
-    check_documented(&of_agents, &agents);
+    agent_metrics.extend(shared);
+    check_documented(&agent_metrics, &agents);
 
     let mut all = controllers;
     all.add(agents);
     all.add(exporters);
     // No route has a check. The test of shared rate limits in standalone mode covers these.
-    let of_request_host = documented_for_request_host()?;
-    let is_exported = |metric: &str| !of_request_host.contains_key(metric.trim_end_matches("_bucket"));
+    let request_host_metrics = documented_for_request_host()?;
+    let is_exported = |metric: &str| !request_host_metrics.contains_key(metric.trim_end_matches("_bucket"));
     for query in queries()? {
         for selector in query.selectors.iter().filter(|selector| is_exported(&selector.metric)) {
             let samples: Vec<_> = all.samples(&selector.metric).collect();

@@ -39,8 +39,11 @@ fn render(shop: &Shop, haproxy: &HaproxyBuild) -> Result<Value> {
 
 fn object_severities<'a>(output: &'a Value, object: &str) -> Vec<&'a Value> {
     let findings = output["findings"].as_array().into_iter().flatten();
-    let of_validator = findings.filter(|finding| finding["code"] == "RefusedByValidator");
-    of_validator.filter(|finding| finding["object"]["name"] == object).map(|finding| &finding["severity"]).collect()
+    let validator_findings = findings.filter(|finding| finding["code"] == "RefusedByValidator");
+    validator_findings
+        .filter(|finding| finding["object"]["name"] == object)
+        .map(|finding| &finding["severity"])
+        .collect()
 }
 
 async fn audit_reports_and_enforcement_skips(haproxy: HaproxyBuild) -> Result<()> {

@@ -102,7 +102,7 @@ impl BackendRules {
         let by_path = options.check_path.map(|path| vec!["GET".to_owned(), path]);
         self.check_request =
             options.check_request.and_then(non_empty).or(by_path).filter(|_| options.check != Some(false));
-        let of_outliers = self
+        let outlier_check_timeout = self
             .detects_outliers
             .then(|| options.check_timeout.filter(|timeout| *timeout > 0).unwrap_or(OUTLIER_HEALTH_CHECK_TIMEOUT));
         // From 3.4 on, a rule sets the first two for each request.
@@ -110,7 +110,7 @@ impl BackendRules {
         let timeouts = [
             ("connect", fixed(options.connect_timeout)),
             ("queue", fixed(options.queue_timeout)),
-            ("check", of_outliers.or(options.check_timeout)),
+            ("check", outlier_check_timeout.or(options.check_timeout)),
         ];
         self.timeouts = timeouts.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?.to_string()))).collect();
         let written = [("server", options.timeout_server), ("connect", options.timeout_connect)];

@@ -31,16 +31,20 @@ async fn filters(haproxy: HaproxyBuild) -> Result<()> {
 async fn edits_headers(shop: &Shop) -> Result<()> {
     let long = "v".repeat(3000);
     let edit = |edits: Value| json!({ "type": "RequestHeaderModifier", "requestHeaderModifier": edits });
-    let of_rule = edit(json!({
+    let rule_filter = edit(json!({
         "set": [{ "name": "X-Set", "value": HOSTILE }, { "name": "X-Both", "value": "rule" }, { "name": "hOst", "value": "inner" }],
         "add": [{ "name": "X-Add", "value": "second" }, { "name": "X-Long", "value": long }], "remove": ["X-Remove"],
     }));
-    let of_backend = edit(json!({ "set": [{ "name": "x-both", "value": "backend" }] }));
+    let backend_filter = edit(json!({ "set": [{ "name": "x-both", "value": "backend" }] }));
     let response = json!({ "type": "ResponseHeaderModifier",
         "responseHeaderModifier": { "set": [{ "name": "X-Served-By", "value": HOSTILE }], "remove": ["Content-Type"] } });
-    let backend = json!({ "name": "web-1", "port": 80, "filters": [of_backend] });
-    apply(shop, "headers", &[route("edits", json!([{ "filters": [of_rule, response], "backendRefs": [backend] }]))])
-        .await?;
+    let backend = json!({ "name": "web-1", "port": 80, "filters": [backend_filter] });
+    apply(
+        shop,
+        "headers",
+        &[route("edits", json!([{ "filters": [rule_filter, response], "backendRefs": [backend] }]))],
+    )
+    .await?;
 
     let request = curl(shop, "edits.test", "/").header("X-Set: client").header("X-Add: first").header("X-Remove: 1");
     let received = request.clone().reflect().await?;
