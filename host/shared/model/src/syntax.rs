@@ -166,3 +166,24 @@ impl ListenAddress {
         Some(Self { is_tcp, ip, ports: first.parse().ok()?..=last.parse().ok()? })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// HAProxy 3.0 and 3.4 report these words as unknown keywords.
+    #[test]
+    fn words_are_those_that_haproxy_reads() {
+        for (line, expected) in [(r"a\$b", r"a\$b"), (r#""c\$d""#, "c$d"), ("e\x0cf", "e"), (r#""${X-g"h}""#, "g\"h")] {
+            assert_eq!(expanded_words(line, &|_| None)[0].text, expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn an_escaped_control_character_stays_as_written() {
+        let line = r"  a\nb\x0a 'c d'";
+        let words = words(line);
+        assert_eq!(texts(&words), [r"a\nb\x0a", "c d"]);
+        assert_eq!(&line[words[1].span.clone()], "'c d'");
+    }
+}
