@@ -8,9 +8,10 @@ use serde_json::{Value, json};
 use crate::product::workspace::Workspace;
 
 const RECIPE: &str = include_str!("../../../../docs/recipes/route-rules.md");
+const README: &str = include_str!("../../../../README.md");
 
-fn rules() -> Result<Value> {
-    let (_, rest) = RECIPE.split_once("```yaml\n").context("the recipe has no values")?;
+fn rules(page: &str) -> Result<Value> {
+    let (_, rest) = page.split_once("```yaml\n").context("the page has no values")?;
     let values: Value = serde_norway::from_str(rest.split("```").next().unwrap_or_default())?;
     Ok(values["routeRules"]["rules"].clone())
 }
@@ -115,7 +116,7 @@ fn findings(objects: &[Value]) -> Result<Vec<Value>> {
 #[test]
 #[ignore = "make test"]
 fn each_rule_of_the_recipe_reports_its_violation_and_admits_a_compliant_route() -> Result<()> {
-    let rules = rules()?;
+    let rules = rules(RECIPE)?;
     let mut challenge = changed("challenge", "/spec/rules/0/http/paths/0/path", json!("/.well-known/acme-challenge/a"));
     challenge["metadata"]["annotations"] = json!({});
     challenge["spec"]["tls"] = json!([]);
@@ -133,6 +134,23 @@ fn each_rule_of_the_recipe_reports_its_violation_and_admits_a_compliant_route() 
     }
     let names: BTreeSet<_> = rules.as_array().into_iter().flatten().filter_map(|rule| rule["name"].as_str()).collect();
     assert_eq!(reported, names, "{findings:#?}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test"]
+fn the_rule_of_the_readme_gives_the_message_that_it_shows() -> Result<()> {
+    let mut open = ingress("admin", "shop.example");
+    open["metadata"]["annotations"] = json!({});
+    open["spec"]["rules"][0]["http"]["paths"][0]["path"] = "/admin".into();
+    let objects = [configuration(&rules(README)?), vec![open, ingress("restricted", "other.example")]];
+    let mut findings = findings(&objects.concat())?;
+    findings.retain(|finding| finding["code"] == "RefusedByValidator");
+
+    let shown = README.lines().find_map(|line| line.strip_prefix("Ingress shop/admin: ")).context("no message")?;
+    let (_, shown) = shown.split_once(": ").context("the message names no plugin")?;
+    let [finding] = &findings[..] else { panic!("{findings:#?}") };
+    assert!(finding["message"].as_str().is_some_and(|message| message.contains(shown)), "{finding}");
     Ok(())
 }
 
