@@ -174,8 +174,11 @@ async fn replicas_report_the_configuration_state_while_there_is_no_leader() -> R
         .collect();
     let accepted = fixture.condition("Accepted", "False", "HAProxyValidationFailed").await?;
     assert!(accepted["message"].as_str().unwrap_or_default().contains("no configuration is active"), "{accepted}");
-    let conditions = fixture.config().await?["status"]["conditions"].as_array().map(Vec::len);
-    assert_eq!(conditions, Some(1), "the other conditions are left to the leader");
+    let config = fixture.config().await?;
+    let conditions = config["status"]["conditions"].as_array().into_iter().flatten();
+    let mut types: Vec<_> = conditions.filter_map(|condition| condition["type"].as_str()).collect();
+    types.sort_unstable();
+    assert_eq!(types, ["Accepted", "Reconciling", "Stalled"], "the other conditions are left to the leader");
     // A lagging replica does not revert what another one wrote.
     let behind = Arc::new(ConfigState { owner: Some(fixture.owner.clone()), ..ConfigState::default() });
     config_state.send_replace(behind);
@@ -258,6 +261,10 @@ async fn plugin_status_reports_progress_and_the_next_step() -> Result<()> {
     let condition = fetched("False", "NotFound", 1).await?;
     let message = condition["message"].as_str().unwrap_or_default();
     assert!(message.contains("returned 404; next step: correct module.http.url"), "{message}");
+    // A status is written only for a generation that the object has reached.
+    let corrected = json!({ "spec": { "module": { "http": { "url": "https://modules.example/policy-2.wasm" } } } });
+    let path = format!("{}/policy", fixture.room.path("apis/haptic.rs/v1alpha1", "haproxyplugins"));
+    fixture.room.send(Method::PATCH, &path, &corrected).await?;
     plugins.send_replace(Arc::new(vec![state(2, Ok(()))]));
     fetched("True", "Succeeded", 2).await?;
     let plugin = fixture.object("apis/haptic.rs/v1alpha1", "haproxyplugins", "policy").await?;
