@@ -66,7 +66,7 @@ impl RequestHandler for Guest {
             Some(Mistake::FailOnHeader) => _ = user.ok_or_else(|| PluginError::new("no user"))?,
             Some(Mistake::TrapOnBody) => assert!(str::from_utf8(&request.body).is_ok()),
             Some(Mistake::TrapOnClaims) => {
-                assert!(request.claims.as_ref().is_none_or(|claims| claims.contains_key("sub")))
+                assert!(request.claims.as_ref().is_none_or(|claims| claims.contains_key("sub")));
             }
             Some(Mistake::TrapOnSecret) => assert!(secret("api/token").is_some()),
             Some(Mistake::CountCalls) => {
