@@ -1,6 +1,7 @@
 //! The bundled template libraries in every released edition, and the choice among them.
 //!
 //! Only this crate knows how the editions differ. `libraries/` has the older ones as they were released, with security fixes.
+//! `options/` lists the options that each of them enforces.
 
 mod bundled;
 mod options;

@@ -20,8 +20,8 @@ const TABLES: &str = "annotation_vocabularies";
 const NATIVE_TABLE: &str = "haptic";
 /// The snippet that reads the tables in the first edition.
 const FIRST_EDITION_READER: &str = "annotations-read";
-const FIRST_EDITION_OPTIONS: &str = include_str!("../libraries/v1/options.txt");
-const SECOND_EDITION_OPTIONS: &str = include_str!("../libraries/v2/options.txt");
+const FIRST_EDITION_OPTIONS: &str = include_str!("../options/v1.txt");
+const SECOND_EDITION_OPTIONS: &str = include_str!("../options/v2.txt");
 
 /// The place of a row in the setting [`TABLES`].
 #[derive(Clone, Copy)]
