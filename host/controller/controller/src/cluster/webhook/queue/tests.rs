@@ -63,7 +63,7 @@ async fn abandoned_request_leaves_the_queue() {
     assert!(slow.decision(Duration::from_secs(9)).await.is_none(), "the request timed out");
     assert_eq!(depth(&registry), "0");
     let stays = queue.enqueue(proposal("stays"), Effect::Stored).unwrap();
-    let abandoned = queue.enqueue(proposal("judged"), Effect::Stored).unwrap();
+    let abandoned = queue.enqueue(proposal("reviewed"), Effect::Stored).unwrap();
     let mut taken = queue.next().await;
     drop(abandoned);
     // The reviewer is notified and continues with the other requests.

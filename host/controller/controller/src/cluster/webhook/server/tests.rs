@@ -56,7 +56,7 @@ async fn send_request(client: &mut Client) -> String {
     client.write_all(b"GET /validate HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
     let mut response = Vec::new();
     let reading = async {
-        while !response.ends_with(b"judged") {
+        while !response.ends_with(b"reviewed") {
             let mut more = [0; 512];
             let count = client.read(&mut more).await.unwrap();
             assert_ne!(count, 0, "the connection was closed");
@@ -73,7 +73,7 @@ async fn renewed_certificate_applies_to_new_connections_and_keeps_existing_ones(
     let health = Health::default();
     health.iteration(1).serving();
     let certificate = WebhookCertificate::new(directory.path().to_owned(), health.clone(), WallClock::fixed(0));
-    let router = Router::new().route("/validate", get(async || "judged"));
+    let router = Router::new().route("/validate", get(async || "reviewed"));
     let server = Server::bind(([127, 0, 0, 1], 0).into(), certificate, router).await.unwrap();
     let address = server.address();
     let shutdown = CancellationToken::new();
