@@ -192,7 +192,8 @@ on_haproxy!(flapping:
 
 async fn drift(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    shop.edit(CONFIG, "\nspec:\n", "\nspec:\n  deployment: {driftPreventionInterval: 200ms}\n")?;
+    let deployment = "deployment: {driftPreventionInterval: 200ms, minDeploymentInterval: 0s}";
+    shop.edit(CONFIG, "\nspec:\n", &format!("\nspec:\n  {deployment}\n"))?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     let set = haptic.file_set()?;
     let before = haptic.processes()?;
@@ -200,11 +201,19 @@ async fn drift(haproxy: HaproxyBuild) -> Result<()> {
     load.wait_for_requests(500).await;
     assert_eq!(haptic.processes()?, before, "a drift check without drift must not cause a reload");
 
-    let base = shop.state().join("haproxy");
-    fs::write(base.join("maps/path-prefix.map"), "edited by hand\n")?;
-    fs::remove_file(base.join("general/503.http"))?;
-    fs::write(base.join("maps/stray.map"), "")?;
-    eventually("all files to be restored", async || (haptic.file_set().ok()? == set).then_some(())).await;
+    let edits =
+        [("maps/path-prefix.map", Some("edited by hand\n")), ("general/503.http", None), ("maps/stray.map", Some(""))];
+    for (name, content) in edits {
+        let path = shop.state().join("haproxy").join(name);
+        let skip = haptic.lines().len();
+        match content {
+            Some(content) => fs::write(path, content)?,
+            None => fs::remove_file(path)?,
+        }
+        // HAProxy reads whatever is on disk, so the next edit must not coincide with the reload that repairs this one.
+        haptic.wait_for_message(skip, &["drift prevention", r#""mode":"reload""#]).await;
+        assert!(haptic.file_set()? == set, "{name} was not restored");
+    }
     load.wait_for_requests(500).await;
     load.finish().await.assert_clean();
     Ok(())

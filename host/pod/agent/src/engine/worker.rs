@@ -27,8 +27,18 @@ const WRITING_ACTIONS: [&str; 4] = ["set-map(", "del-map(", "add-acl(", "del-acl
 // === impl AgentTask ===
 
 impl AgentTask {
-    /// Hashes the tree and inspects the worker. Returns no audit if the worker's state is unknown or a reload is pending.
+    /// Inspects the worker and hashes the tree. Returns no audit if the worker's state is unknown, a reload is pending or
+    /// a file has been modified.
     pub(crate) async fn verify(&mut self) -> Result<Option<WorkerAudit>, AgentError> {
+        let audit = self.inspect_worker().await;
+        // The audit compares the worker with the files, so they are verified after it. Otherwise a file that is edited in
+        // between would count as drift of the worker, and the repair would load it.
+        self.verify_files()?;
+        Ok(audit.filter(|_| self.record.applied.is_some()))
+    }
+
+    /// Hashes the tree, and forgets the applied plan if the files differ from it.
+    fn verify_files(&mut self) -> Result<(), AgentError> {
         // An unreadable file must not stop the agent, because that would take down the pod.
         let hashed = self.tree.rehash();
         if let Err(error) = &hashed {
@@ -40,17 +50,21 @@ impl AgentTask {
             self.record.applied = None;
             self.save()?;
         }
-        let Some(worker) = self.observe_worker().await.filter(|_| !self.is_stopping()) else { return Ok(None) };
+        Ok(())
+    }
+
+    async fn inspect_worker(&mut self) -> Option<WorkerAudit> {
+        let worker = self.observe_worker().await.filter(|_| !self.is_stopping())?;
         self.refresh_inventory().await;
         if self.is_state_uncertain() || self.record.applied.is_none() {
-            return Ok(None);
+            return None;
         }
         match self.audit(worker.pid).await {
-            Ok(audit) => Ok(Some(audit)),
+            Ok(audit) => Some(audit),
             Err(error) => {
                 warn!(error = %ErrorChain(&error), "could not inspect the worker; reloading");
                 self.inventory = None;
-                Ok(None)
+                None
             }
         }
     }

@@ -3,6 +3,7 @@
 
 use std::{
     fmt::Write as _,
+    fs::{self, DirEntry},
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::Command,
@@ -15,9 +16,14 @@ use haptic_agent::{Agent, AgentConfig, AgentError, FaultHook, ServeError};
 use haptic_agent_api::{
     API_VERSION, AgentClient, AgentState, ApplyManifest, ApplyMode, ApplyResult, BindAddress, ManifestFile, Token,
 };
-use haptic_haproxy::{process::Launch, runtime::RuntimeClient, version::HaproxyBinary};
+use haptic_haproxy::{
+    process::{Launch, ProcessIdentity},
+    runtime::RuntimeClient,
+    version::HaproxyBinary,
+};
 use haptic_model::{Digest, FileKind, FilePath, Op, PlanId};
 use haptic_test_support::tools;
+use rustix::process::Signal;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpSocket, TcpStream},
@@ -401,6 +407,16 @@ pub(crate) async fn until(description: &str, mut holds: impl AsyncFnMut() -> boo
     }
 }
 
+/// Stops the worker and waits for all of its threads, because SIGSTOP takes effect asynchronously.
+pub(crate) async fn stop_worker(worker: ProcessIdentity) {
+    worker.signal(Signal::STOP);
+    let is_stopped = |thread: DirEntry| {
+        fs::read_to_string(thread.path().join("status")).is_ok_and(|status| status.contains("\nState:\tT"))
+    };
+    let threads = format!("/proc/{}/task", worker.pid);
+    until("the worker is stopped", async || fs::read_dir(&threads).unwrap().flatten().all(is_stopped)).await;
+}
+
 /// Returns the interval for polling conditions that have no event.
 fn poll_interval() -> tokio::time::Interval {
     let mut poll_interval = tokio::time::interval(Duration::from_millis(5));
@@ -425,7 +441,7 @@ fn reserve_port() -> (TcpSocket, u16) {
 }
 
 fn walk(base: &Path, directory: &Path, found: &mut Vec<(String, Vec<u8>)>) {
-    for entry in std::fs::read_dir(directory).unwrap() {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let name = path.strip_prefix(base).unwrap().to_string_lossy().into_owned();
         if name.starts_with('.') {
@@ -434,7 +450,7 @@ fn walk(base: &Path, directory: &Path, found: &mut Vec<(String, Vec<u8>)>) {
         if path.is_dir() {
             walk(base, &path, found);
         } else {
-            found.push((name, std::fs::read(&path).unwrap()));
+            found.push((name, fs::read(&path).unwrap()));
         }
     }
 }

@@ -1,9 +1,12 @@
 //! Drift detection: the worker audit reports every change made through the runtime socket, with no false positives.
 
+use std::{fs, time::Duration};
+
 use haptic_agent_api::{LiveServer, WorkerAudit};
 use haptic_model::{CrtListEntry, FileKind, Mode, Op, ServerState};
+use rustix::process::Signal;
 
-use crate::common::{Pod, Set, VERSIONS, backend, certificate, echo, path};
+use crate::common::{Pod, Set, VERSIONS, backend, certificate, echo, path, stop_worker};
 
 const LIST: &str = "# comment\nssl/default.pem\nssl/a.pem [verify optional ca-file ssl/ca.pem alpn h2,http/1.1] A.test *.a.test !x.a.test\n\
                     ssl/a.pem [ssl-min-ver TLSv1.2 verify none] b.test\n";
@@ -105,4 +108,24 @@ async fn audit_finds_every_external_runtime_change() {
         assert!(pod.reload(&set).await.ok);
         assert_eq!(audit(&pod).await.differing, [], "{version}");
     }
+}
+
+/// The controller would repair such a difference by loading the edited file into the worker.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
+async fn file_that_is_edited_during_an_audit_is_not_reported_as_drift_of_the_worker() {
+    let (pod, _) = serving("3.4").await;
+    let running = pod.launch().adopt().await.unwrap();
+    stop_worker(running.worker).await;
+    let client = pod.client();
+    let mut verification = Box::pin(client.verified_state());
+    let early = tokio::time::timeout(Duration::from_millis(300), &mut verification).await;
+    assert!(early.is_err(), "the audit must wait for the worker");
+
+    fs::write(pod.base().join("maps/hosts.map"), "edited by hand\n").unwrap();
+    running.worker.signal(Signal::CONT);
+
+    let state = verification.await.unwrap();
+    assert_eq!(state.audit, None);
+    assert_eq!(state.applied_plan, None);
 }

@@ -1,9 +1,6 @@
 //! Readiness, replacement and reported state when a worker is stopped or stalls.
 
-use std::{
-    fs::{self, DirEntry},
-    time::Duration,
-};
+use std::{fs, time::Duration};
 
 use haptic_agent_api::ApplyMode;
 use haptic_haproxy::process::Running;
@@ -11,7 +8,7 @@ use haptic_model::{FileKind, Mode};
 use rustix::process::Signal;
 use tokio::{io::AsyncReadExt as _, net::UnixListener};
 
-use crate::common::{Pod, Set, backend, echo, path, until};
+use crate::common::{Pod, Set, backend, echo, path, stop_worker, until};
 
 const HOUR: Duration = Duration::from_hours(1);
 const SECOND: Duration = Duration::from_secs(1);
@@ -26,22 +23,12 @@ async fn serving(version: &str, hang_timeout: Duration) -> (Pod, Set, Running) {
     (pod, set, running)
 }
 
-/// Stops the worker and waits for all of its threads, because SIGSTOP takes effect asynchronously.
-async fn stop_worker(running: &Running) {
-    running.worker.signal(Signal::STOP);
-    let is_stopped = |thread: DirEntry| {
-        fs::read_to_string(thread.path().join("status")).is_ok_and(|status| status.contains("\nState:\tT"))
-    };
-    let threads = format!("/proc/{}/task", running.worker.pid);
-    until("the worker is stopped", async || fs::read_dir(&threads).unwrap().flatten().all(is_stopped)).await;
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test"]
 async fn a_stopped_worker_fails_readiness_and_is_replaced() {
     for (version, stop_master) in [("3.0", false), ("3.4", true)] {
         let (pod, set, running) = serving(version, 3 * SECOND).await;
-        stop_worker(&running).await;
+        stop_worker(running.worker).await;
         if stop_master {
             running.master.signal(Signal::STOP);
         }
@@ -62,7 +49,7 @@ async fn a_stopped_worker_fails_readiness_and_is_replaced() {
 async fn a_stall_during_verification_leads_to_a_reload_instead_of_an_empty_inventory() {
     for version in ["3.0", "3.4"] {
         let (pod, set, running) = serving(version, Duration::from_mins(1)).await;
-        stop_worker(&running).await;
+        stop_worker(running.worker).await;
         let state = pod.client().verified_state().await.unwrap();
         running.worker.signal(Signal::CONT);
         assert_eq!((state.running_plan, state.reload_pending, state.audit), (None, true, None), "{version}");
@@ -77,7 +64,7 @@ async fn a_stall_during_verification_leads_to_a_reload_instead_of_an_empty_inven
 async fn an_apply_without_operations_is_not_acknowledged_by_a_stopped_worker() {
     let (mut pod, set, running) = serving("3.4", Duration::from_mins(1)).await;
     let (manifest, parts) = pod.manifest(&set.with("note.txt", FileKind::General, "x"), ApplyMode::Auto, vec![]).await;
-    stop_worker(&running).await;
+    stop_worker(running.worker).await;
     let outcome = pod.client().apply(&manifest, &parts).await;
     running.worker.signal(Signal::CONT);
     assert!(outcome.is_err(), "{outcome:?}");
@@ -92,7 +79,7 @@ async fn a_reload_leaves_no_stopped_worker_on_the_listeners() {
         let next = set.with("maps/hosts.map", FileKind::Map, "two.test be_one\n");
         let (mut manifest, parts) = pod.manifest(&next, ApplyMode::Reload, Vec::new()).await;
         manifest.reload_interval_ms = Some(0);
-        stop_worker(&running).await;
+        stop_worker(running.worker).await;
         let result = pod.client().apply(&manifest, &parts).await.unwrap();
         assert!(result.ok && result.mode == Mode::Reload, "{version}: {result:?}");
         assert!(!running.worker.is_alive(), "{version}");
