@@ -41,7 +41,13 @@ fn ingress(name: &str, annotations: Value) -> Value {
     })
 }
 
-fn render(edition: &str, ingresses: Vec<Value>) -> Rendered {
+/// Returns a RoutePolicy for the Ingress `name`.
+fn policy(name: &str, field: &str, value: Value) -> Value {
+    let target = json!({ "group": "networking.k8s.io", "kind": "Ingress", "name": name });
+    json!({ "metadata": { "name": name, "namespace": name }, "spec": { "targetRefs": [target], field: value } })
+}
+
+fn render(edition: &str, ingresses: Vec<Value>, policies: Vec<Value>) -> Rendered {
     let config = json!({
         "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyTemplateConfig", "metadata": { "name": "test" },
         "spec": { "libraryRefs": [{ "name": "annotations", "bundled": true }], "templating": { "libraryEdition": edition } },
@@ -51,7 +57,12 @@ fn render(edition: &str, ingresses: Vec<Value>) -> Rendered {
     let services = ingresses.iter().map(|ingress| {
         json!({ "metadata": { "name": "web", "namespace": ingress["metadata"]["namespace"] }, "spec": { "ports": [{ "port": 80 }] } })
     });
-    let objects = [("services", services.collect()), ("ingressclasses", vec![class]), ("ingresses", ingresses)];
+    let objects = [
+        ("services", services.collect()),
+        ("ingressclasses", vec![class]),
+        ("ingresses", ingresses),
+        ("haptic_routepolicies", policies),
+    ];
     let objects = BTreeMap::from(objects.map(|(resource, objects)| (resource.to_owned(), objects)));
     let (snapshot, findings) = Store::fixture(candidate.resources().unwrap(), &objects);
     assert_eq!(findings, []);
@@ -75,9 +86,18 @@ fn a_new_restriction_closes_its_route_in_each_older_edition() {
             ingress("open", json!({})),
             ingress("option", json!({ "haptic.rs/future-login": "required" })),
             ingress("key", json!({ "haptic.rs/future-key": "required" })),
+            ingress("new-field", json!({})),
+            ingress("old-field", json!({})),
         ];
-        let rendered = render(edition, ingresses);
-        for (name, is_closed) in [("open", false), ("option", true), ("key", true)] {
+        let policies = vec![
+            policy("new-field", "futureLogin", json!("required")),
+            policy("old-field", "allowList", json!(["10.0.0.0/8"])),
+        ];
+        let rendered = render(edition, ingresses, policies);
+        // The first edition enforces no RoutePolicy.
+        let expected =
+            [("open", false), ("option", true), ("key", true), ("new-field", true), ("old-field", edition == "v1")];
+        for (name, is_closed) in expected {
             let entries = entries(&rendered, &format!("{name}.test"));
             assert!(!entries.is_empty(), "{edition}: {name} has no route");
             assert!(entries.iter().all(|entry| entry.contains("haptic-closed") == is_closed), "{edition}: {entries:?}");
