@@ -142,5 +142,5 @@ cases:
     requests: [{path: /a?b=c, expect: {backend: app, mirror: {path: //a?b=c}}}]
 
   - name: mirror-over-tls
-    annotations: {mirror-target: https://<auth_tls>/copy}
-    requests: [{expect: {backend: app, auth: {path: /copy}}}]
+    annotations: {mirror-target: https://<mirror_tls>/copy}
+    requests: [{expect: {backend: app, mirror: {path: /copy, headers: {mock-tls: "~TLSv1"}}}}]

@@ -205,7 +205,7 @@ impl Stage {
     pub(super) async fn start_programs(&mut self, haproxy: &HaproxyBuild, cases: &[(&Source, Case)]) -> Result<()> {
         let mut command = Command::new(&haproxy.path);
         command.args(["-db", "-f"]).arg(self.write_fixture("backends.cfg", "")?);
-        self.spawn("backends", command, "<auth_tls>").await?;
+        self.spawn("backends", command, "<mirror_tls>").await?;
         let mut servers = String::new();
         for (source, case) in cases {
             let Some(directives) = &case.nginx else { continue };
