@@ -63,6 +63,7 @@ const CORRECTIONS: &[Correction] = &[
     Correction { case: "", aspect: "backend connection" },
     // The scheme from a PROXY header is known before the first hook.
     Correction { case: "ingress-nginx-balancer.yaml:proxy-protocol", aspect: "backend seen-client" },
+    Correction { case: "ingress-nginx-settings.yaml:proxy-in-front-of-the-balancer", aspect: "backend seen-client" },
     // An HTTP/2 backend gets the scheme of its own connection.
     Correction { case: "", aspect: "backend mock-origin" },
 ];
