@@ -250,11 +250,13 @@ mod tests {
     fn time_before_the_call_counts_against_the_deadline() {
         // The loop needs only a fraction of the timeout, but the timeout has already expired.
         let timeout = Duration::from_secs(1);
-        let compute = |_: &mut Store<Call>| {
+        let compute = |store: &mut Store<Call>| {
             let until = thread_cpu_time() + timeout;
             while thread_cpu_time() < until {}
+            // On a busy machine, a tick from another thread could arrive after the loop has finished.
+            store.engine().increment_epoch();
         };
-        let (_, aborted) = run_after(compute, timeout, COUNT, tick_until_done);
+        let (_, aborted) = run_after(compute, timeout, COUNT, |_, _| {});
         assert!(matches!(aborted, Some(AbortReason::Timeout)), "{aborted:?}");
     }
 
