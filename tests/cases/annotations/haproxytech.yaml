@@ -384,6 +384,16 @@ cases:
       - {source: 9, expect: 403}
       - {path: [/, /disjoint], source: 200, expect: 403}
       - {path: /disjoint, expect: 403}
+  - name: global-lists-apply-under-older-names
+    first_edition_differs: the lists of an Ingress replace those of the defaults
+    settings:
+      default_annotations: {haproxy.org/blacklist: <net>.8, haproxy.org/whitelist: <net>.0/25}
+    annotations: {blacklist: <net>.9, whitelist: <net>.0/24}
+    requests:
+      - {expect: 200}
+      - {source: 8, expect: 403}
+      - {source: 9, expect: 403}
+      - {source: 200, expect: 403}
   - name: several-origin-patterns
     annotations: {cors-enable: true, cors-allow-origin: '^https://a\.test$ ^https://b\.test$'}
     requests:

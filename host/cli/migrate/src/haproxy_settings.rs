@@ -32,13 +32,9 @@ const UNRELATED: [&str; 3] = ["auth-log-format", "auth-proxy", "ssl-passthrough"
 /// The words with which HAProxy directives may restrict access.
 const RESTRICTIONS: [&str; 9] =
     ["deny", "reject", "tarpit", "silent-drop", "auth", "return", "redirect", "lua", "del-header"];
-/// The names of one restriction, of which the first that is set wins.
-const SYNONYMS: [&[&str]; 4] = [
-    &["allow-list", "whitelist", "allowlist"],
-    &["deny-list", "blacklist", "denylist"],
-    &["allowlist-source-range", "whitelist-source-range"],
-    &["auth-secret"],
-];
+/// The names of each restriction that an Ingress's own annotation replaces in haptic. The first name that is set wins.
+/// The address lists of `haproxytech` are absent, because that library applies the default beside the annotation.
+const SYNONYMS: [&[&str]; 2] = [&["allowlist-source-range", "whitelist-source-range"], &["auth-secret"]];
 const NOT_READ: &str =
     "The values lack its global keys, including any access control. Select its ConfigMap with --configmap.";
 const SEPARATE: &str = "move the key from default_annotations to the Ingresses of its class";

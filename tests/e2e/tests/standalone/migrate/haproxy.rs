@@ -100,20 +100,34 @@ fn an_invalid_global_list_stays_in_the_values() -> Result<()> {
 
 #[test]
 #[ignore = "make test-proxy"]
-fn reports_an_own_list_that_replaces_the_global_one() -> Result<()> {
-    let mut objects = haproxytech(json!({ "allow-list": OFFICE }));
+fn an_own_list_beside_the_global_one_loses_no_protection() -> Result<()> {
+    let mut objects = haproxytech(json!({ "allow-list": OFFICE, "blacklist": "192.0.2.7" }));
     let mut unprefixed = ingress_with_class("haproxy", "unprefixed", &[]);
     unprefixed["metadata"]["annotations"] = json!({ "allow-list": "0.0.0.0/0" });
     objects.extend([
         unprefixed,
         ingress_with_class("haproxy", "older-name", &[("haproxy.com/whitelist", "0.0.0.0/0")]),
         ingress_with_class("haproxy", "same", &[("haproxy.org/allow-list", OFFICE)]),
+        ingress_with_class("haproxy", "denied", &[("haproxy.org/deny-list", "192.0.2.8")]),
+    ]);
+    let report = report(&objects, &[], 0)?;
+    let found = ["unprefixed", "older-name", "same", "denied"].map(|name| reasons(&report, name));
+    assert_eq!(found, [""; 4]);
+    assert_eq!(column(&find(&report["ingresses"], "name", "unprefixed")["keys"], "key"), "allow-list");
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-proxy"]
+fn reports_an_own_password_that_replaces_the_global_one() -> Result<()> {
+    let mut objects = haproxytech(json!({ "auth-type": "basic-auth", "auth-secret": "edge/staff" }));
+    objects.extend([
+        ingress_with_class("haproxy", "own", &[("haproxy.org/auth-secret", "guests")]),
         ingress_with_class("haproxy", "plain", &[]),
     ]);
     let report = report(&objects, &[], 1)?;
-    let found = ["unprefixed", "older-name", "same", "plain"].map(|name| reasons(&report, name));
-    assert_eq!(found, ["LessProtected", "LessProtected", "", ""]);
-    assert_eq!(column(&find(&report["ingresses"], "name", "unprefixed")["keys"], "key"), "allow-list");
+    assert!(reasons(&report, "own").contains("LessProtected"), "{report:#}");
+    assert!(!reasons(&report, "plain").contains("LessProtected"), "{report:#}");
     Ok(())
 }
 
