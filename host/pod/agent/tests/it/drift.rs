@@ -114,18 +114,20 @@ async fn audit_finds_every_external_runtime_change() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test"]
 async fn file_that_is_edited_during_an_audit_is_not_reported_as_drift_of_the_worker() {
-    let (pod, _) = serving("3.4").await;
-    let running = pod.launch().adopt().await.unwrap();
-    stop_worker(running.worker).await;
-    let client = pod.client();
-    let mut verification = Box::pin(client.verified_state());
-    let early = tokio::time::timeout(Duration::from_millis(300), &mut verification).await;
-    assert!(early.is_err(), "the audit must wait for the worker");
+    for version in VERSIONS {
+        let (pod, _) = serving(version).await;
+        let running = pod.launch().adopt().await.unwrap();
+        stop_worker(running.worker).await;
+        let client = pod.client();
+        let mut verification = Box::pin(client.verified_state());
+        let early = tokio::time::timeout(Duration::from_millis(300), &mut verification).await;
+        assert!(early.is_err(), "the audit must wait for the worker");
 
-    fs::write(pod.base().join("maps/hosts.map"), "edited by hand\n").unwrap();
-    running.worker.signal(Signal::CONT);
+        fs::write(pod.base().join("maps/hosts.map"), "edited by hand\n").unwrap();
+        running.worker.signal(Signal::CONT);
 
-    let state = verification.await.unwrap();
-    assert_eq!(state.audit, None);
-    assert_eq!(state.applied_plan, None);
+        let state = verification.await.unwrap();
+        assert_eq!(state.audit, None, "{version}");
+        assert_eq!(state.applied_plan, None, "{version}");
+    }
 }
