@@ -147,21 +147,21 @@ immutable, and Helm would change the configuration although the class's update f
 {{- end -}}
 
 {{- /*
-(list . KIND COMPONENT PORTS): the NetworkPolicy entries for the numbers that the running pods have for PORTS, where the
-upgrade changes them. The next upgrade removes these entries.
+(list WORKLOAD PORTS): the NetworkPolicy entries for PORTS. If the upgrade changes a number, the one that the running
+WORKLOAD has is included until the next upgrade.
 */ -}}
-{{- define "haptic.previousPorts" -}}
-{{- $root := index . 0 -}}
-{{- $ports := index . 3 -}}
-{{- $previous := list -}}
-{{- with lookup "apps/v1" (index . 1) $root.Release.Namespace (printf "%s-%s" (include "haptic.fullname" $root) (index . 2)) -}}
+{{- define "haptic.policyPorts" -}}
+{{- $ports := last . -}}
+{{- range $ports }}
+- {port: {{ .port }}, protocol: {{ .protocol | default "TCP" }}}
+{{- end -}}
+{{- with first . -}}
 {{- range $live := (first .spec.template.spec.containers).ports -}}
 {{- range $ports -}}
-{{- if and (eq .name $live.name) (ne (int .port) (int $live.containerPort)) -}}
-{{- $previous = append $previous (dict "port" (int $live.containerPort) "protocol" $live.protocol) -}}
+{{- if and (eq .name $live.name) (ne (int .port) (int $live.containerPort)) }}
+- {port: {{ $live.containerPort }}, protocol: {{ $live.protocol }}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- toYaml $previous -}}
 {{- end -}}

@@ -2,6 +2,8 @@
 {{- $fullname := include "haptic.fullname" . }}
 {{- $policies := .Values.networkPolicies }}
 {{- $monitoring := $policies.monitoringFrom }}
+{{- $controller := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-controller" $fullname) }}
+{{- $haproxy := lookup "apps/v1" .Values.haproxy.kind .Release.Namespace (printf "%s-haproxy" $fullname) }}
 # These policies take effect only if the cluster's network plugin enforces them. All ports are numbers, because
 # OVN-Kubernetes treats a named port as any port.
 apiVersion: networking.k8s.io/v1
@@ -19,24 +21,26 @@ spec:
     {{- if .Values.webhook.enabled }}
     # Open to all sources: the API server has no labels, and its address is often not known in advance.
     - ports:
-        {{- $ports := list (dict "name" "webhook" "port" .Values.webhook.port) }}
-        {{- range concat $ports (include "haptic.previousPorts" (list . "Deployment" "controller" $ports) | fromYamlArray) }}
-        - {port: {{ .port }}, protocol: TCP}
-        {{- end }}
+        {{- $webhook := dict "name" "webhook" "port" .Values.webhook.port }}
+        {{- include "haptic.policyPorts" (list $controller (list $webhook)) | trim | nindent 8 }}
         {{- if eq (int .Values.webhook.port) 10250 }}
         # The default of the previous release, whose controllers still run during an upgrade.
         - {port: 9443, protocol: TCP}
         {{- end }}
     {{- end }}
     {{- if .Values.metrics.controller.enabled }}
-    - ports: [{port: {{ .Values.metrics.controller.port }}, protocol: TCP}]
+    - ports:
+        {{- $metrics := dict "name" "metrics" "port" .Values.metrics.controller.port }}
+        {{- include "haptic.policyPorts" (list $controller (list $metrics)) | trim | nindent 8 }}
       {{- with $monitoring }}
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
     # Kubelet probes.
-    - ports: [{port: {{ .Values.controller.probePort | default 8080 }}, protocol: TCP}]
+    - ports:
+        {{- $probes := dict "name" "probes" "port" (.Values.controller.probePort | default 8080) }}
+        {{- include "haptic.policyPorts" (list $controller (list $probes)) | trim | nindent 8 }}
     {{- with $policies.controller.extraIngress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -89,8 +93,8 @@ spec:
     {{- /* A rule without ports would admit all of them. */}}
     {{- if or $ports $range.protocols }}
     - ports:
-        {{- range concat $ports (include "haptic.previousPorts" (list . .Values.haproxy.kind "haproxy" $ports) | fromYamlArray) }}
-        - {port: {{ .port }}, protocol: {{ .protocol }}}
+        {{- with $ports }}
+        {{- include "haptic.policyPorts" (list $haproxy .) | trim | nindent 8 }}
         {{- end }}
         {{- range $range.protocols }}
         - {port: {{ $range.first }}, endPort: {{ $range.last }}, protocol: {{ . }}}
@@ -101,7 +105,8 @@ spec:
       {{- end }}
     {{- end }}
     {{- range $internal }}
-    - ports: [{port: {{ .port }}, protocol: {{ .protocol }}}]
+    - ports:
+        {{- include "haptic.policyPorts" (list $haproxy (list .)) | trim | nindent 8 }}
       {{- with $monitoring }}
       from:
         {{- toYaml . | nindent 8 }}
@@ -115,7 +120,9 @@ spec:
     # Kubelet probes. Prometheus also scrapes the agent's metrics on this port.
     - ports: [{port: 5557, protocol: TCP}]
     {{- if .Values.metrics.haproxy.enabled }}
-    - ports: [{port: {{ .Values.metrics.haproxy.port }}, protocol: TCP}]
+    - ports:
+        {{- $metrics := dict "name" "metrics" "port" .Values.metrics.haproxy.port }}
+        {{- include "haptic.policyPorts" (list $haproxy (list $metrics)) | trim | nindent 8 }}
       {{- with $monitoring }}
       from:
         {{- toYaml . | nindent 8 }}

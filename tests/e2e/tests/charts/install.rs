@@ -107,6 +107,7 @@ async fn run_lifecycle(release: Release, check: impl AsyncFnOnce(&Release) -> Re
     second["controller"] = json!({ "logLevel": "info,haptic=debug" });
     second["haproxy"] = json!({ "podAnnotations": { "revision": "second" }, "priorityClassName": "" });
     second["haproxy"]["ports"] = json!({ "http": MOVED_HTTP, "https": 9443 });
+    second["metrics"] = json!({ "controller": { "port": 9091 }, "haproxy": { "port": 9404 } });
     second["networkPolicies"] = json!({ "enabled": true });
     release.deploy(&chart("haptic"), &second)?;
     release.all_ready().await?;
@@ -147,11 +148,16 @@ async fn check_nginx_snippet(release: &Release) -> Result<()> {
     release.env.objects.delete(INGRESS, release.env.shop(), "snippet").await
 }
 
-/// Checks that the NetworkPolicy has admitted the ports of the old pods, and that HAProxy closes them after those pods.
+/// Checks that the NetworkPolicies admit the ports of the old pods, and that HAProxy closes them after those pods.
 async fn check_moved_ports(release: &Release) -> Result<()> {
-    let path = "--output=jsonpath={.spec.ingress[0].ports[*].port}";
-    let arguments = ["get", "networkpolicy/haptic-haproxy", "--namespace", release.env.system(), path];
-    assert_eq!(release.env.cluster().kubectl(&arguments).await?.trim(), "9080 9443 8080 8443");
+    let path = "--output=jsonpath={.spec.ingress[*].ports[*].port}";
+    for (policy, ports) in [
+        ("networkpolicy/haptic-haproxy", "9080 9443 8080 8443 5555 5557 9404 8404"),
+        ("networkpolicy/haptic-controller", "10250 9443 9091 9090 8080"),
+    ] {
+        let arguments = ["get", policy, "--namespace", release.env.system(), path];
+        assert_eq!(release.env.cluster().kubectl(&arguments).await?.trim(), ports);
+    }
     for (pod, forward) in release.port_forwards(HTTP).await? {
         within(Duration::from_mins(2), &format!("{} to close the old port", pod.name), async || {
             get(forward.address(), "unrouted.localhost", "/").await.err()
