@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-01T00:30:23Z"
+date: "2027-01-04T22:24:04Z"
 gatewayAPIChannel: experimental
 gatewayAPIVersion: v1.7.0
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: haptic
   project: haptic
   url: https://haptic.rs
-  version: 0.3.0
+  version: 0.5.0
 kind: ConformanceReport
 mode: default
 profiles:
