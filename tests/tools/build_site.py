@@ -5,7 +5,6 @@ The site has the layout of the repository, so that links need no translation. do
 """
 
 import argparse
-import json
 import os
 import posixpath
 import re
@@ -20,8 +19,6 @@ from urllib.parse import unquote, urlsplit
 
 HERE = Path(__file__).resolve().parent
 INDEX = "docs/README.md"
-# Lines of the form `OLD[#ANCHOR] PATH[#ANCHOR]`, where OLD is a topic of `haptic docs` or a path.
-MOVED = "docs/moved.txt"
 IMAGES = (".png", ".svg", ".jpg")
 # Build output, and the keys of the example.
 SKIPPED = {".git", "target", "node_modules", "generated", "__pycache__"}
@@ -167,8 +164,6 @@ def stage(repository: Repository, tools: Path, book: Path) -> list[str]:
     with (book / "book.toml").open("a") as settings:
         settings.write("\n[output.html.search.chapter]\n")
         settings.writelines(f'"{path}" = {{ enable = false }}\n' for path in [SOURCE, INDEX, *unlisted])
-        settings.write("\n[output.html.redirect]\n")
-        settings.writelines(f"{json.dumps(old)} = {json.dumps(new)}\n" for old, new in redirects(repository).items())
     return [f"{page}: the index lacks this page: add a row to {INDEX}" for page in unlisted if page.startswith("docs/")]
 
 
@@ -190,33 +185,6 @@ def navigation(repository: Repository) -> tuple[str, set[str]]:
                     summary += f"  - [{name[1]}]({child})\n"
                     listed.add(child)
     return summary, listed
-
-
-def moves(repository: Repository) -> Iterator[tuple[int, str, str]]:
-    """Yields the number, the old link and the new link of each line of the moved pages. Links start at the root."""
-    lines = repository.read(MOVED).splitlines() if MOVED in repository.files else []
-    for number, line in enumerate(lines, start=1):
-        if not line or line.startswith("#"):
-            continue
-        old, _, new = line.partition(" ")
-        page, separator, anchor = old.partition("#")
-        if not page.endswith(".md"):
-            overview = f"docs/{page}/README.md"
-            page = overview if overview in repository.pages else f"docs/{page}.md"
-        yield number, page + separator + anchor, new
-
-
-def redirects(repository: Repository) -> dict[str, str]:
-    """Returns mdBook's redirects. They are relative, so that the site works in any directory."""
-    found = {}
-    for _, old, new in moves(repository):
-        relative = posixpath.relpath(new or ".", posixpath.dirname(old) or ".")
-        found[f"/{as_html(old)}"] = as_html(relative)
-    return found
-
-
-def as_html(link: str) -> str:
-    return re.sub(r"\.md(?=#|$)", ".html", link)
 
 
 def source_page(repository: Repository, path: str, files: list[str]) -> str:
@@ -265,10 +233,6 @@ def check(repository: Repository, site: Path) -> list[str]:
             else:
                 continue
             problems.append(f"{repository.locate(page, url)}: {problem}")
-    for number, _, new in moves(repository):
-        page, _, anchor = new.partition("#")
-        if page not in built or (anchor and anchor not in built[page].anchors):
-            problems.append(f"{MOVED}:{number}: {new} does not exist: correct the line")
     return problems
 
 

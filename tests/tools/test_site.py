@@ -40,24 +40,6 @@ class SiteTest(unittest.TestCase):
         self.assertIn("``` &lt;script&gt;", sources)
         self.assertNotIn("hunter2", sources)
 
-    def test_old_pages_and_anchors_redirect(self) -> None:
-        moved = [
-            "# A comment",
-            "old/page docs/guide.md",
-            "old/page#part chart/README.md#values",
-            "guide#gone README.md#project",
-            "src/README.md docs/guide.md",
-        ]
-        result = self.build({"docs/moved.txt": "\n".join(moved)})
-        self.assertEqual(result.returncode, 0, result.stderr)
-        for page, expected in [
-            ("docs/old/page.html", "URL=../guide.html"),
-            ("docs/old/page.html", '"#part":"../../chart/README.html#values"'),
-            ("docs/guide.html", '"#gone":"../README.html#project"'),
-            ("src/README.html", "URL=../docs/guide.html"),
-        ]:
-            self.assertIn(expected, (self.site / page).read_text())
-
     def test_each_problem_fails_the_build_and_names_its_file(self) -> None:
         result = self.build(
             {
@@ -65,7 +47,6 @@ class SiteTest(unittest.TestCase):
                 "chart/README.md": "[c](gone.rs)\n![d](gone.png)\n![e](https://example.com/e.png)\n[f](../../f.md)\n",
                 "docs/guide.md": "[g](gone.md)\n[h](../docs)\n\nAn <unquoted> word\n",
                 "docs/unlisted.md": "# Unlisted\n",
-                "docs/moved.txt": "old docs/gone.md\nolder docs/guide.md#gone\n",
             }
         )
         self.assertEqual(result.returncode, 1)
@@ -80,8 +61,6 @@ class SiteTest(unittest.TestCase):
             "docs/guide.md:6: docs/gone.md does not exist",
             "docs/guide.md:7: docs is a directory",
             "docs/unlisted.md: the index lacks this page",
-            "docs/moved.txt:1: docs/gone.md does not exist",
-            "docs/moved.txt:2: docs/guide.md#gone does not exist",
             "`<unquoted>`",
         ]:
             self.assertIn(expected, result.stderr)

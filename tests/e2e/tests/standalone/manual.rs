@@ -66,7 +66,7 @@ fn the_list_has_every_page_once_with_its_own_topic() -> Result<()> {
 
 #[test]
 #[ignore = "make test"]
-fn a_page_is_found_by_topic_path_old_topic_or_last_part() -> Result<()> {
+fn a_page_is_found_by_topic_path_or_last_part() -> Result<()> {
     for (name, path) in [
         ("annotations", "docs/routing/annotations.md"),
         ("reference/annotations", "docs/reference/annotations.md"),
@@ -77,10 +77,8 @@ fn a_page_is_found_by_topic_path_old_topic_or_last_part() -> Result<()> {
         ("plugins/builtin/maps", "plugins/validators/maps/README.md"),
         ("values", "charts/haptic/README.md"),
         ("routing/ingress", "docs/routing/ingress.md"),
-        ("guards", "docs/routing/access-control.md"),
         ("rate-limits", "docs/routing/rate-limits.md"),
-        ("docs/ingress.md", "docs/routing/ingress.md"),
-        ("release-notes", "CHANGELOG.md"),
+        ("changelog", "CHANGELOG.md"),
     ] {
         let page = json(&[name])?;
         assert_eq!(page["path"], path, "{name}");
@@ -96,7 +94,7 @@ fn an_anchor_or_an_alert_selects_one_section() -> Result<()> {
     assert!(section.starts_with("## Backends\n") && section.contains("\n### Protocols\n"), "{section}");
     assert!(!section.contains("\n## "), "{section}");
     assert_eq!(json(&["HapticNoLeader"])?["topic"], "operations/runbooks#hapticnoleader");
-    assert_eq!(json(&["docs/ingress.md#class"])?["topic"], "routing/ingress#class");
+    assert_eq!(json(&["ingress#class"])?["topic"], "routing/ingress#class");
     let with_links = text("troubleshooting")?;
     assert!(with_links.contains("(haptic docs routing/ingress#class)") && !with_links.contains("]("), "{with_links}");
     Ok(())
@@ -188,8 +186,8 @@ fn every_pointer_to_the_manual_resolves() -> Result<()> {
 #[test]
 #[ignore = "make test"]
 fn messages_name_the_command_instead_of_a_file() -> Result<()> {
-    // The libraries of edition v1 are never edited, and the others have the paths as data.
-    let exempt = ["host/controller/editions/libraries", "host/haptic/src/docs", "charts/haptic/alerts"];
+    // These have the paths as data.
+    let exempt = ["host/haptic/src/docs", "charts/haptic/alerts"];
     let is_checked = |file: &Path| !exempt.iter().any(|prefix| file.starts_with(prefix));
     // A path after a slash or a dot is part of a link or of `include_str!`.
     let path = Regex::new(r#"[ "'(]docs/[\w/-]+\.md"#)?;
