@@ -1,7 +1,7 @@
 //! Compares `snippets.yaml` with the snippets that the controller treats as public.
 
 use anyhow::Result;
-use haptic_editions::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS};
+use haptic_config::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS};
 use haptic_generate::{
     names::ensure_listed,
     pages::snippets::{SOURCE, public_names},

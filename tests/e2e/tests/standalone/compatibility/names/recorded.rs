@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result};
 use haptic_e2e::binary;
 use haptic_generate::{
     help, libraries,
+    pages::snippets::public_names,
     schema::{self, strings, text},
 };
 use haptic_test_support::releases;
@@ -136,20 +137,10 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
         }
         hooks.extend(between(&libraries::template_text(&library), "hook(\"", "\"").map(str::to_owned));
     }
-    // A configuration that needs a retired snippet or script gets older templates, which `overrides` tests.
-    let editions = ["v1", "v2", "interface-1", "interface-2"]
-        .map(|edition| checkout().join("host/controller/editions/libraries").join(edition));
-    let older: Result<Vec<_>> = editions
-        .iter()
-        .filter(|directory| directory.exists())
-        .map(|directory| libraries::libraries_in(directory))
-        .collect();
-    for library in older?.concat() {
-        for (kind, field) in [("snippet", "templateSnippets"), ("file", "files")] {
-            let keys = library["spec"][field].as_object().into_iter().flat_map(Map::keys);
-            names.extend(keys.map(|key| format!("{} {kind} {key}", text(&library["metadata"]["name"]))));
-        }
-    }
+
+    let public = public_names(&checkout())?;
+    names.extend(public.replaceable.iter().chain(&public.includable).map(|name| format!("public {name}")));
+
     // A hook counts only if a snippet that is added to it reaches haproxy.cfg.
     hooks.retain(|hook| !hook.starts_with('_'));
     let marker = |hook: &str| format!("# added to {hook}\n");
