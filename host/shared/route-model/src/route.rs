@@ -27,7 +27,7 @@
 
 use std::borrow::Cow;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use crate::{CLOSED_BACKEND, Check, Fragments, Lookup, Match, PathType, Target, Test, prefixes, text};
 
@@ -63,21 +63,9 @@ pub struct Route {
     /// gets the requests that the others do not match.
     #[serde(default)]
     pub yields: bool,
-    #[serde(skip)]
-    pub format: TableFormat,
 }
 
-/// What the templates and scripts of the route tables support.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum TableFormat {
-    /// One value for all entries of a route. Older overrides of `route-declarations` and `routing.lua` need this.
-    #[default]
-    Inline,
-    Fragments,
-}
-
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default)]
 pub struct RouteEntries {
     /// The value of every entry that has none of its own.
     pub value: String,
@@ -86,19 +74,16 @@ pub struct RouteEntries {
     pub guard: bool,
     pub order: Vec<i64>,
     pub entries: Vec<MapEntry>,
-    /// The route's parts of the lines of `routes.map`, in the format `Fragments`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// The route's parts of the lines of `routes.map`.
     pub candidates: Vec<Candidate>,
-    #[serde(skip_serializing_if = "Fragments::is_empty")]
     pub fragments: Fragments,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 pub struct Candidate {
     pub keys: Vec<String>,
     pub value: String,
     /// The order of a pointer to a path pattern, which replaces that of the route.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<[i64; 1]>,
     pub shadowed_by_guards: bool,
     /// An identifier that is equal for candidates with the same tests. `None` if this candidate is meant to lose to
@@ -106,13 +91,11 @@ pub struct Candidate {
     pub condition: Option<String>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 pub struct MapEntry {
     pub map: &'static str,
     pub key: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub join: Option<char>,
 }
 
@@ -154,7 +137,7 @@ impl Route {
             ..RouteEntries::default()
         };
         let Some(listener) = &self.listener else {
-            entries.value = self.inline_value(lookup, 0)?;
+            entries.value = self.inline_value(lookup)?;
             self.hosts.iter().for_each(|host| self.add_host(host, lookup, &mut entries));
             return Ok(entries);
         };
@@ -174,13 +157,6 @@ impl Route {
             _ => format!("{}/", lookup.path.trim_end_matches('/')),
         };
         let keys = |path: &str| self.hosts.iter().map(|host| format!("{listener}|{host}|{path}")).collect::<Vec<_>>();
-        if self.format == TableFormat::Inline {
-            entries.value = self.inline_value(lookup, key.len())?;
-            for key in keys(&key) {
-                entries.join("routes.map", key, None);
-            }
-            return Ok(());
-        }
         let (tests, targets) = self.stored_texts(lookup, &mut entries.fragments)?;
         let value = self.value(key.len(), &tests, &targets);
         let condition = (!self.yields).then(|| digest_tests(&tests));
@@ -238,7 +214,7 @@ impl Route {
         Err(problem.to_owned())
     }
 
-    fn inline_value(&self, lookup: &Lookup, key_length: usize) -> Result<String, String> {
+    fn inline_value(&self, lookup: &Lookup) -> Result<String, String> {
         let encoded = self.encode_targets(lookup, &mut |value| value);
         let bytes: usize = encoded.iter().map(String::len).sum();
         if bytes > Target::MAX_BYTES {
@@ -248,7 +224,7 @@ impl Route {
             ));
         }
         let tests: Vec<_> = self.matching.tests.iter().map(Test::encode).collect();
-        Ok(self.value(key_length, &tests, &self.weighted(encoded)))
+        Ok(self.value(0, &tests, &self.weighted(encoded)))
     }
 
     /// Returns the tests and the weighted targets. Their size is limited, because long texts become fragments.
@@ -320,9 +296,9 @@ impl Route {
         let prefix = pattern.prefix.to_ascii_lowercase();
         let described = format!("{}:{}:{regex}", pattern.rank, if lookup.kind == PathType::Regex { "" } else { "+" });
         entries.add("path-regex-targets.map", format!("{host}~{regex}"), None);
-        entries.join("path-regex-targets.map", format!("{host}{prefix}~{owner}"), Some(described));
+        entries.join("path-regex-targets.map", format!("{host}{prefix}~{owner}"), described);
         if !self.claimed.contains(&prefix) {
-            entries.join("path-regex.map", encode_key(&prefix), Some(format!("{}:{owner}", prefix.len())));
+            entries.join("path-regex.map", encode_key(&prefix), format!("{}:{owner}", prefix.len()));
         }
     }
 }
@@ -352,8 +328,8 @@ impl RouteEntries {
         self.entries.push(MapEntry { map, key, value, join: None });
     }
 
-    fn join(&mut self, map: &'static str, key: String, value: Option<String>) {
-        self.entries.push(MapEntry { map, key, value, join: Some('^') });
+    fn join(&mut self, map: &'static str, key: String, value: String) {
+        self.entries.push(MapEntry { map, key, value: Some(value), join: Some('^') });
     }
 
     /// Makes HAProxy apply a guard to every spelling of its path.

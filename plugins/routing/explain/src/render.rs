@@ -44,15 +44,6 @@ impl RenderLookups<'_> {
         self.0.value(Query::new("config-contains", text, json!([]))) == true
     }
 
-    /// Returns the rest of each line of haproxy.cfg that has this text.
-    pub(crate) fn config_after(&mut self, text: &str) -> Vec<String> {
-        self.0.get(Query::new("config-after", text, json!([]))).unwrap_or_default()
-    }
-
-    pub(crate) fn has_file_ending_with(&mut self, end: &str) -> bool {
-        self.0.value(Query::new("has-file-ending-with", end, json!([]))) == true
-    }
-
     /// Returns each object of a kind that has a text at this path, as `NAMESPACE/NAME` or `NAME`, with that text.
     pub(crate) fn field_by_object(&mut self, kind: &str, path: &[&str]) -> Vec<(String, String)> {
         self.0.get(Query::new("field-of-all", kind, json!(path))).unwrap_or_default()

@@ -43,6 +43,12 @@ fn declare_entries(routes: &Value) -> Entries {
             let line = entries.entry((format!("maps/{}", entry.map), entry.key));
             line.and_modify(|line| line.extend(entry.join.map(|join| format!("{join}{value}")))).or_insert(value);
         }
+        for candidate in encoded.candidates {
+            for key in candidate.keys {
+                let line = entries.entry(("maps/routes.map".to_owned(), key));
+                line.and_modify(|line| line.extend(["^", &candidate.value])).or_insert(candidate.value.clone());
+            }
+        }
     }
     entries
 }

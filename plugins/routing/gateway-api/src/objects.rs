@@ -29,9 +29,7 @@ pub(crate) struct GatewaySettings {
     pub(crate) unenforced_access_control: String,
     /// Whether the setting `default_annotations` applies.
     pub(crate) has_defaults: bool,
-    #[serde(default)]
     pub(crate) http3: bool,
-    #[serde(default)]
     pub(crate) sharing: SharingSettings,
 }
 

@@ -30,7 +30,7 @@ impl World {
     fn run(&mut self, stage: &str, item: &Value) -> Translated {
         let settings = json!({
             "namespace": "haptic", "controller": "haptic.rs/gateway", "untrusted_tenants": false,
-            "unenforced_access_control": "close", "has_defaults": false,
+            "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
         });
         let input = json!({ "item": item, "kind": "HTTPRoute", "settings": settings });
         let translated = translate::<GatewayApi>(&format!("haptic_gateway_{stage}"), &input, &self.0);

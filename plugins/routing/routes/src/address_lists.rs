@@ -1,28 +1,19 @@
 //! Stores long address lists and those of ConfigMaps in the route tables, and puts references to them into options.
 //!
-//! The library `routing` emits `_address-pages` if its engine reads stored lists. Without that value, lists stay in the
-//! policy, and a ConfigMap closes its routes. The unit of a policy or an Ingress stores its own lists, and the unit
-//! `_address-list` stores each ConfigMap's list once for all Ingresses.
+//! The unit of a policy or an Ingress stores its own lists, and the unit `_address-list` stores each ConfigMap's list
+//! once for all Ingresses.
 
 pub(crate) mod config_maps;
 #[cfg(test)]
 mod tests;
 
 use route_model::{AddressAction, Fragments, ListReference, MAX_NETWORKS, store_networks};
-use serde_json::json;
-use translation::{Finding, Query, Reason, Result, Translation};
+use translation::{Finding, Reason, Result, Translation};
 
 use crate::options::Options;
 
 /// Up to this many networks, a list stays in its policy.
 const MAX_INLINE_NETWORKS: usize = 64;
-
-/// Returns whether the templates load a request engine that reads stored lists.
-pub(crate) fn can_be_stored(translation: &mut Translation) -> Result<bool> {
-    let is_announced = translation.value(Query::first("_address-pages", json!([]))) == true;
-    translation.wait()?;
-    Ok(is_announced)
-}
 
 /// Replaces each long list with its reference, and returns the lists that it has replaced.
 ///
@@ -41,10 +32,11 @@ pub(crate) fn store_long(translation: &mut Translation, options: &mut Options) -
             translation.warn(&Finding::error(Reason::LimitExceeded, message, "merge or remove some networks"));
             return Ok(None);
         }
-        if can_be_stored(translation)? {
-            let reference = store(translation, networks.iter().map(String::as_str))?;
-            *original = list.replace(vec![reference]);
-        }
+
+        // Storing is costly, and an attempt with missing lookups is repeated.
+        translation.wait()?;
+        let reference = store(translation, networks.iter().map(String::as_str))?;
+        *original = list.replace(vec![reference]);
     }
     Ok(Some(replaced))
 }

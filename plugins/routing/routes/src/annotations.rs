@@ -81,12 +81,8 @@ pub(crate) struct AnnotationSettings {
     max_header_bytes: u64,
     https_redirect: bool,
     hsts: String,
-    #[serde(default)]
     server_timeout: Value,
     pub(crate) tls_passthrough: bool,
-    /// Whether TLS passthrough enforces address lists, which an override in the second edition may not.
-    #[serde(default)]
-    pub(crate) passthrough_lists: bool,
 }
 
 #[derive(Default)]

@@ -19,7 +19,7 @@ use crate::{
     annotations::basic::DEFAULT_BALANCE,
     ingress::backend::{
         HASHED,
-        resilience::{self, Resilience, ResilienceOutcome},
+        resilience::{self, Resilience},
     },
     is_default,
     options::{BackendProtocol, OptionMap, Options},
@@ -172,7 +172,6 @@ pub(crate) fn resolve(translation: &mut Translation, mut input: BackendInput) ->
     endpoints::sort(&mut input.slices, if is_ipv6_first { "IPv6" } else { "IPv4" });
     let backend = &input.backend;
     let rules = BackendRules::for_backend(backend, input.haproxy);
-    rules.report(translation, input.haproxy);
     let has_default_retries =
         !matches!(backend.kind, BackendKind::Tcp | BackendKind::Misdirected) && !rules.has_retries();
     let mut resolved =
@@ -232,12 +231,9 @@ impl Backend {
             let message = format!("the protocol {} is unknown", to_text(protocol));
             return Err(Stop::invalid(message, "use http, https, h2c, h2, grpc or grpcs"));
         }
-        match resilience::check(options) {
-            ResilienceOutcome::Keywords(keywords) => self.keywords = into_map(keywords),
-            ResilienceOutcome::Error(message) => {
-                return Err(Stop::invalid(message, "fix the options of declare_backend"));
-            }
-        }
+        let keywords = resilience::check(options)
+            .map_err(|message| Stop::invalid(message, "fix the options of declare_backend"))?;
+        self.keywords = into_map(keywords);
         Ok(())
     }
 }

@@ -112,7 +112,7 @@ pub(crate) fn declare(
             check["other_secrets"] = json!(others);
         }
         let result: Option<std::result::Result<Check, String>> = translation.get(Query::check(&check))?;
-        let result = result.unwrap_or(Err("an override of the snippet _lookups does not support it".to_owned()));
+        let result = result.unwrap_or(Err("it has no result".to_owned()));
         if let Err(problem) = &result {
             let message = format!("{} cannot be enforced: {problem}", pending.label);
             translation.warn(&Finding::warning(Reason::UnresolvedReference, message, ""));

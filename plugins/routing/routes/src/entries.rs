@@ -3,7 +3,7 @@
 mod groups;
 mod position;
 
-use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, TableFormat, text};
+use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json, value::RawValue};
 use translation::{Finding, Query, Reason, Stop, Translation, decode};
@@ -25,14 +25,13 @@ pub(crate) struct RouteInput {
 #[derive(Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Encoder {
-    pub(crate) normalize_paths: bool,
-    pub(crate) support: Support,
-    pub(crate) format: TableFormat,
+    normalize_paths: bool,
+    support: Support,
 }
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Support {
+enum Support {
     /// The library `base` looks up only the name of a backend.
     Backends,
     /// The library `routing` applies filters, tests and weights.
@@ -56,7 +55,7 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> trans
     }
 }
 
-pub(crate) fn parse(route: &str) -> Result<Route, String> {
+fn parse(route: &str) -> Result<Route, String> {
     serde_json::from_str(route).map_err(|error| {
         let message = error.to_string();
         let message = message.rsplit_once(" at line ").map_or(&*message, |(start, _)| start);
@@ -68,7 +67,7 @@ pub(crate) fn parse(route: &str) -> Result<Route, String> {
 }
 
 /// Returns the route that responds with 403 in the place of an invalid one.
-pub(crate) fn closed(route: &str) -> Result<Route, String> {
+fn closed(route: &str) -> Result<Route, String> {
     let mut closed: Map<String, Value> = decode(route).map_err(|error| error.to_string())?;
     closed.retain(|field, _| ["name", "hosts", "listener", "match", "claimed", "yields"].contains(&field.as_str()));
     closed.insert("targets".to_owned(), json!([{ "backend": CLOSED_BACKEND }]));
@@ -84,7 +83,7 @@ pub(crate) fn closed(route: &str) -> Result<Route, String> {
 impl Encoder {
     /// Creates the encoder for an Ingress, which has options only if their library is loaded.
     pub(crate) fn for_ingress(normalize_paths: bool) -> Self {
-        Self { normalize_paths, support: Support::Policies, format: TableFormat::Fragments }
+        Self { normalize_paths, support: Support::Policies }
     }
 
     /// Returns the entries of a route in JSON, or those that close it.
@@ -140,8 +139,7 @@ impl Encoder {
         Ok(declared.unwrap_or(Err("it has no result".to_owned())))
     }
 
-    pub(crate) fn entries(self, route: &mut Route) -> Result<RouteEntries, String> {
-        route.format = self.format;
+    fn entries(self, route: &mut Route) -> Result<RouteEntries, String> {
         route.apply_checks()?;
         if self.support != Support::Policies && (route.needs_policy_rules() || route.matching.has_pattern()) {
             return Err("the route's policy, checks, filters or regex path need the library annotations".to_owned());

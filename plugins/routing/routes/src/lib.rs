@@ -22,7 +22,6 @@ mod entries;
 mod ingress;
 mod options;
 mod policies;
-mod second_edition;
 #[cfg(test)]
 mod tests;
 
@@ -64,12 +63,6 @@ impl TemplateFilters for Routes {
         "haptic_policy_annotations" => translating(policies::ingress::apply): "Applies policies to an Ingress.",
         "haptic_policy_target" => translating(policies::target::apply): "Applies them to a rule of another route.",
         "haptic_policy_status" => translating(policies::status::report): "Declares the status of a RoutePolicy.",
-        "haptic_route_entries" => with_text(second_edition::route_entries): "Validates a route, and returns its map entries.",
-        "haptic_basic_annotations" => direct(second_edition::basic_annotations): "Parses the keys of the library ingress.",
-        "haptic_ingress_routes" => translating(second_edition::ingress_routes): "Translates the paths of an Ingress.",
-        "haptic_backend_protocol" => direct(second_edition::backend_protocol): "Returns the server keywords for a protocol.",
-        "haptic_backend_resilience" => direct(second_edition::backend_resilience): "Returns those for slow start and outliers.",
-        "haptic_nearby_endpoints" => direct(second_edition::nearby_endpoints): "Groups endpoints by zone and node.",
     };
 
     fn new(_: NoConfig) -> Result<Self, String> {

@@ -22,27 +22,34 @@ fn tables(keys: &Value) -> Value {
 fn read(keys: Value, fields: Value) -> Translated {
     let settings = json!({
         "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "", "tls_passthrough": false,
+        "server_timeout": null,
     });
     let input = json!({
         "metadata": { "namespace": "shop", "name": "web" }, "tables": tables(&keys), "settings": settings, "claimed": [],
-        "defaults": {}, "default_annotations": {}, "publishes": true,
+        "defaults": {}, "default_annotations": {},
     });
     translate::<Routes>("haptic_ingress_options", &merged(input, fields), &json!({}))
 }
 
-/// Translates an Ingress with one path and no host.
+/// Translates an Ingress with one path and no host. The value is its plan.
 fn plan(options: Value, path: &str, world: Value) -> Translated {
     let path = json!({ "path": path, "pathType": "Prefix", "backend": { "service": { "name": "web", "port": { "number": 80 } } } });
-    let context = json!({
-        "summary": { "options": options }, "is_closed": false, "balance": "roundrobin", "policy": {},
+    let annotations = json!({
+        "own": {}, "defaults": {}, "summary": { "options": options }, "is_read": true, "claimed": "", "marks": [],
         "settings": { "https_redirect": false, "public_https_port": 443, "hsts": "" },
+        "unenforced_access_control": "close", "haproxy": [3, 4],
     });
     let input = json!({
         "metadata": { "namespace": "shop", "name": "web" }, "spec": { "rules": [{ "http": { "paths": [path] } }] },
-        "shares_hosts": false, "context": context,
+        "facts": [[]], "annotations": annotations, "normalize_paths": true, "untrusted_tenants": true,
+        "tls_passthrough": false, "needs_outline": true,
     });
     let domain = json!({ "setting external_names cluster_domain": "cluster.local" });
-    translate::<Routes>("haptic_ingress_routes", &input, &merged(domain, world))
+
+    let mut translated = translate::<Routes>("haptic_ingress", &input, &merged(domain, world));
+    translated.value = translated.value["outline"]["plan"].take();
+    assert!(translated.value.is_object(), "{:?}", translated.calls("fail"));
+    translated
 }
 
 fn target(options: Value, path: &str) -> Value {

@@ -11,7 +11,6 @@ mod finding;
 mod lookups;
 mod objects;
 pub mod policies;
-mod second_edition;
 pub mod testing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,11 +32,9 @@ pub struct Translation {
     calls: Vec<calls::Call>,
     /// The findings so far.
     findings: Vec<Finding>,
-    /// Whether the second edition of the libraries has called the filter.
-    is_second_edition: bool,
 }
 
-/// The argument of a translating filter: its input, and the results of the lookups so far. It is a map or a list.
+/// The argument of a translating filter: its input, and the results of the lookups so far.
 #[derive(Deserialize)]
 struct TranslationRequest<I> {
     input: I,
@@ -62,7 +59,7 @@ enum Response<T> {
     Complete { calls: Vec<calls::Call>, value: Option<T> },
 }
 
-/// Lists the filters of a plugin. Each is wrapped in [`translating`], [`direct`] or [`with_text`].
+/// Lists the filters of a plugin. Each is wrapped in [`translating`] or [`direct`].
 #[macro_export]
 macro_rules! filters {
     ($($name:literal => $wrapper:ident($function:path): $doc:literal,)*) => {
@@ -78,8 +75,7 @@ pub fn translating<I: DeserializeOwned, O: Serialize>(
     text: &str,
 ) -> std::result::Result<String, FilterError> {
     let TranslationRequest { input, found } = decode(text)?;
-    let mut translation =
-        Translation { is_second_edition: second_edition::is_caller(text), ..Translation::with_results(found) };
+    let mut translation = Translation::with_results(found);
     let result = function(&mut translation, input);
     if !translation.missing.is_empty() {
         return encode(&Response::<O>::Incomplete { lookups: translation.missing.into_values().collect() });
@@ -96,14 +92,6 @@ pub fn direct<I: DeserializeOwned, O: Serialize>(
     text: &str,
 ) -> std::result::Result<String, FilterError> {
     encode(&function(decode(text)?))
-}
-
-/// Runs a filter that decodes its input itself.
-pub fn with_text<O: Serialize>(
-    function: fn(&str) -> std::result::Result<O, FilterError>,
-    text: &str,
-) -> std::result::Result<String, FilterError> {
-    encode(&function(text)?)
 }
 
 pub fn parse<T: DeserializeOwned>(value: &Value) -> std::result::Result<T, String> {

@@ -8,8 +8,6 @@ use crate::{list::matching::Matching, render::RenderLookups};
 
 /// The map in which `_gateway-binds` has `required` or `optional` for each socket that verifies client certificates.
 const CLIENT_VALIDATION: &str = "maps/haptic-client-validation.map";
-/// Copies of that snippet from before 0.5.0 have only this line beside a bind with `verify required`.
-const RELEASED_VERIFICATION_LINE: &str = "  acl gateway_mtls so_name -m str routes:";
 const DEFAULT_CLASS_ANNOTATION: [&str; 3] = ["metadata", "annotations", "ingressclass.kubernetes.io/is-default-class"];
 
 #[derive(Serialize, Deserialize)]
@@ -64,10 +62,6 @@ impl RouteListSettings {
 
 fn verified_sockets(render: &mut RenderLookups<'_>) -> Vec<String> {
     let entries = render.with_value(CLIENT_VALIDATION, "required");
-    let has_map = render.has_map(CLIENT_VALIDATION);
-    if render.has_file_ending_with("_clients.pem") && !has_map {
-        return render.config_after(RELEASED_VERIFICATION_LINE);
-    }
     entries.iter().filter_map(|entry| entry.key.strip_prefix("routes:")).map(str::to_owned).collect()
 }
 

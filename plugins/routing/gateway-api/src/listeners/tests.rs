@@ -7,7 +7,7 @@ use crate::GatewayApi;
 fn run(world: &mut Value, stage: &str, item: &Value) -> Translated {
     let settings = json!({
         "namespace": "haptic", "controller": "haptic.rs/gateway", "untrusted_tenants": false,
-        "unenforced_access_control": "close", "has_defaults": false,
+        "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
     });
     let input = json!({ "item": item, "settings": settings });
     let translated = translate::<GatewayApi>(&format!("haptic_gateway_{stage}"), &input, world);

@@ -7,7 +7,7 @@ use translation::{Finding, Query, Reason, Result, Translation};
 use super::{Route, callbacks::Callback, parents::Attachment, patterns::Pattern};
 use crate::{objects::GatewayInput, permissions::with_wildcards, rule::RouteKind};
 
-/// The collection of [`Comparison`]s by route. Released copies of the library read it under this name.
+/// The collection of [`Comparison`]s by route.
 const COMPARISONS: &str = "_gateway-guarded-patterns";
 const MAX_FINDINGS: usize = 8;
 

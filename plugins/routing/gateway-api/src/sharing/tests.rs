@@ -8,7 +8,7 @@ use crate::{GatewayApi, listeners::MAX_EXCLUSIONS};
 fn run(stage: &str, item: &Value, world: &Value) -> Translated {
     let settings = json!({
         "namespace": "haptic", "controller": "haptic.rs/gateway", "untrusted_tenants": false,
-        "unenforced_access_control": "close", "has_defaults": false,
+        "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
     });
     let input = json!({ "item": item, "kind": "HTTPRoute", "settings": settings });
     translate::<GatewayApi>(&format!("haptic_gateway_{stage}"), &input, world)

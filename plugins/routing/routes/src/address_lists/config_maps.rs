@@ -102,10 +102,8 @@ fn load(translation: &mut Translation, source: &str) -> Result<LoadedList> {
     let unresolved = |message: String, hint: &str| -> LoadedList {
         Err(ListProblem::new(Reason::UnresolvedReference, message, hint))
     };
-    if !super::can_be_stored(translation)? {
-        let message = format!("the loaded libraries cannot enforce the list in ConfigMap {config_map}");
-        return Ok(unresolved(message, "use the bundled library routing, and upgrade all HAProxy pods"));
-    }
+    translation.wait()?;
+
     if !exists {
         let message = format!("ConfigMap {config_map} does not exist, or is not watched");
         let hint = "create it; the configuration needs `watchedResources.configmaps: {apiVersion: v1, resources: \

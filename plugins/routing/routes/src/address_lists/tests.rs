@@ -6,8 +6,6 @@ use translation::testing::{Translated, translate};
 
 use crate::{Routes, options::Options};
 
-const ANNOUNCEMENT: &str = "first _address-pages";
-
 fn networks(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("10.{}.{}.1", number / 256, number % 256)).collect()
 }
@@ -15,7 +13,6 @@ fn networks(count: usize) -> Vec<String> {
 /// Returns the results of the lookups for the ConfigMap `NAMESPACE/office`.
 fn with_config_map(namespace: &str, content: &str) -> Value {
     json!({
-        ANNOUNCEMENT: true,
         format!("object configmaps {namespace} office metadata name"): "office",
         format!("object configmaps {namespace} office data networks"): content,
     })
@@ -25,6 +22,7 @@ fn with_config_map(namespace: &str, content: &str) -> Value {
 fn read_policy(option: &str, value: &Value, mut world: Value) -> Translated {
     let settings = json!({
         "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "", "tls_passthrough": false,
+        "server_timeout": null,
     });
     let row = json!({ "form": if value.is_array() { "networks" } else { "config-map" }, "access": true });
     world[format!("tables  {option}")] = json!([{ "rank": 0, "prefixes": ["haptic.rs/"], "keys": { option: row } }]);
@@ -44,21 +42,18 @@ fn first_message(translated: &Translated) -> &str {
 }
 
 #[test]
-fn a_short_list_needs_no_lookup_and_no_page() {
-    let policy = read_policy("deny-list", &json!(networks(64)), json!({ ANNOUNCEMENT: true }));
+fn a_short_list_needs_no_page() {
+    let policy = read_policy("deny-list", &json!(networks(64)), json!({}));
     assert_eq!(policy.emitted("_route-policies")[0]["options"]["deny-list"], json!(networks(64)));
-    assert!(policy.calls("map_entry").is_empty() && !policy.lookups.iter().any(|lookup| lookup == ANNOUNCEMENT));
+    assert!(policy.calls("map_entry").is_empty());
 }
 
 #[test]
-fn a_long_list_is_stored_only_if_the_templates_announce_it() {
-    for (count, is_announced, closes) in
-        [(500, false, false), (5000, false, true), (500, true, false), (MAX_NETWORKS, true, false)]
-    {
-        let policy = read_policy("deny-list", &json!(networks(count)), json!({ ANNOUNCEMENT: is_announced }));
-        assert_eq!(is_closed(&policy), closes, "{count} networks");
-        assert_eq!(policy.calls("map_entry").is_empty(), !is_announced, "{count} networks");
-        assert!(!is_announced || policy.emitted("_route-policies")[0].to_string().len() < 1000);
+fn a_long_list_is_stored_outside_its_policy() {
+    for count in [65, 500, MAX_NETWORKS] {
+        let policy = read_policy("deny-list", &json!(networks(count)), json!({}));
+        assert!(!is_closed(&policy) && !policy.calls("map_entry").is_empty(), "{count} networks");
+        assert!(policy.emitted("_route-policies")[0].to_string().len() < 1000, "{count} networks");
     }
 }
 
@@ -66,7 +61,7 @@ fn a_long_list_is_stored_only_if_the_templates_announce_it() {
 fn a_list_beyond_the_limit_closes_its_routes() {
     let all = networks(MAX_NETWORKS + 1);
     for policy in [
-        read_policy("deny-list", &json!(all), json!({ ANNOUNCEMENT: true })),
+        read_policy("deny-list", &json!(all), json!({})),
         read_policy("deny-list-config-map", &json!("office"), with_config_map("shop", &all.join("\n"))),
     ] {
         assert!(is_closed(&policy) && policy.calls("map_entry").is_empty());
@@ -86,15 +81,12 @@ fn a_config_map_may_have_comments_commas_and_any_line_ending() {
 
 #[test]
 fn an_unusable_config_map_closes_the_routes_and_is_named() {
-    let mut unannounced = with_config_map("shop", "::1");
-    unannounced[ANNOUNCEMENT] = Value::Null;
     for (source, world, reason, text) in [
         ("other", with_config_map("shop", "::1"), "UnresolvedReference", "shop/other"),
         ("office:v6", with_config_map("shop", "::1"), "UnresolvedReference", "key v6"),
         ("office", with_config_map("shop", "::1\r\n# a\r\n::1/129"), "InvalidValue", "office, key networks: line 3"),
         ("office", with_config_map("shop", " \n"), "InvalidValue", "shop/office"),
         ("edge/office", with_config_map("edge", "::1"), "ReferenceNotPermitted", "edge/office"),
-        ("office", unannounced, "UnresolvedReference", "shop/office"),
     ] {
         let policy = read_policy("deny-list-config-map", &json!(source), world);
         assert!(is_closed(&policy), "{source}");

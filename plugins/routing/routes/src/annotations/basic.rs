@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use route_model::text;
-use serde::Serialize;
 use translation::{FIX_ANNOTATION, Finding, Reason, to_text};
 
 use super::{
@@ -21,7 +20,7 @@ const TIME: &str = "[0-9]{1,9}(?:us|ms|s|m|h|d)?";
 const DISPENSABLE: [&str; 5] = ["https-redirect", "hsts", "load-balance", "timeout-server", "timeout-connect"];
 pub(crate) const DEFAULT_BALANCE: &str = "roundrobin";
 
-/// The fields of `state.policy`, with their annotations and patterns.
+/// The fields of [`BasicSettings::policy`], with their annotations and patterns.
 const POLICY: [(&str, &str, &str); 7] = [
     ("redirect", "https-redirect", BOOLEAN),
     ("hsts", "hsts", "false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?"),
@@ -34,7 +33,7 @@ const POLICY: [(&str, &str, &str); 7] = [
 const BACKEND: [&str; 6] =
     ["load-balance", "timeout-server", "timeout-connect", "request-header", "backend-snippet", "check"];
 
-#[derive(Default, Serialize)]
+#[derive(Default)]
 pub(crate) struct BasicSettings {
     /// The redirect, HSTS, passthrough and the protocol.
     pub(crate) policy: BTreeMap<&'static str, String>,
@@ -45,8 +44,6 @@ pub(crate) struct BasicSettings {
     pub(crate) timeouts: Vec<(&'static str, String)>,
     pub(crate) has_check: bool,
     pub(crate) warnings: Vec<Finding>,
-    /// The hint for the error.
-    pub(crate) hint: &'static str,
 }
 
 /// Returns the names of the annotations, without their prefix.
@@ -58,16 +55,10 @@ pub(crate) fn is_basic(key: &str) -> bool {
     key.strip_prefix(PREFIX).is_some_and(|name| names().any(|known| known == name))
 }
 
-/// Returns the option for a field of `state.policy`.
-pub(crate) fn field_option(field: &str) -> Option<&'static str> {
-    POLICY.iter().find(|(known, ..)| *known == field).map(|(_, option, _)| *option)
-}
-
 pub(crate) fn parse(annotations: &OptionMap) -> BasicSettings {
     let written = |name: &str| annotations.get(&[PREFIX, name].concat()).filter(|value| !value.is_null()).map(to_text);
     let given = |name: &str| written(name).map(|text| spellings::plain(name, &text));
-    let mut basic =
-        BasicSettings { balance: DEFAULT_BALANCE.to_owned(), hint: FIX_ANNOTATION, ..BasicSettings::default() };
+    let mut basic = BasicSettings { balance: DEFAULT_BALANCE.to_owned(), ..BasicSettings::default() };
     for (field, name, pattern) in POLICY {
         let text = given(name).and_then(|text| basic.checked(name, text, pattern));
         basic.policy.extend(text.filter(|text| field != "passthrough" || text == "true").map(|text| (field, text)));

@@ -6,10 +6,7 @@ use serde_json::{Value, json};
 use translation::{Query, Result, Translation, parse};
 
 use super::{AnnotationInput, nginx_snippets::Snippet};
-use crate::{
-    address_lists,
-    ingress::{Path, ServiceRef, Spec},
-};
+use crate::ingress::{Path, ServiceRef, Spec};
 
 /// The lookups that the first pass over the annotations has found to be necessary.
 #[derive(Default, PartialEq)]
@@ -24,8 +21,6 @@ pub(super) struct PendingLookups {
     pub(super) documents: BTreeMap<String, String>,
     /// The patterns and texts to match with Unicode support, which the plugin omits for its size.
     pub(super) matches: Vec<[String; 2]>,
-    /// Whether an address list exceeds the length of other values.
-    pub(super) has_long_list: bool,
 }
 
 #[derive(Default)]
@@ -38,7 +33,6 @@ pub(super) struct LookupResults {
     pub(super) documents: Value,
     /// The patterns and texts that match.
     pub(super) matches: Vec<[String; 2]>,
-    pub(super) accepts_long_lists: bool,
 }
 
 impl PendingLookups {
@@ -49,7 +43,6 @@ impl PendingLookups {
             matches: self.matches,
             ..LookupResults::default()
         };
-        resolved.accepts_long_lists = self.has_long_list && address_lists::can_be_stored(translation)?;
         for (key, text) in &self.documents {
             resolved.documents[key] = translation.value(Query::yaml(&format!("annotation {key}"), text));
         }

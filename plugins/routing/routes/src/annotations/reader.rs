@@ -153,12 +153,6 @@ impl<'a> TableReader<'a> {
             return Ok(Some(expected));
         }
         let is_long = text.chars().count() > MAX_CHARACTERS;
-        if is_address_list && is_long && !self.input.resolved.accepts_long_lists {
-            self.progress.pending.has_long_list = true;
-            return Ok(Some(format!(
-                "at most {MAX_CHARACTERS} characters, unless the current library routing is loaded"
-            )));
-        }
         let value = match (&key.values, &key.pattern) {
             (Some(values), _) => values.get(&text.to_lowercase()).cloned().unwrap_or_default(),
             _ if text.is_empty() || (is_long && !is_address_list) => Value::Null,

@@ -1,7 +1,6 @@
 //! Finds annotations that restrict access but that nothing enforces. It does not parse them into options.
 
 use route_model::{regex, text};
-use route_options::Class;
 use serde::Deserialize;
 use serde_json::Value;
 use translation::{
@@ -10,7 +9,7 @@ use translation::{
     to_text,
 };
 
-use super::{Table, basic, fields::PREFIX};
+use super::fields::PREFIX;
 use crate::options::{OptionMap, restricts};
 
 const GO_HAPTIC_PREFIX: &str = "haproxy-haptic.org/";
@@ -19,33 +18,14 @@ const GO_HAPTIC_PREFIX: &str = "haproxy-haptic.org/";
 #[serde(deny_unknown_fields)]
 pub(crate) struct RestrictionInput {
     annotations: OptionMap,
-    /// The tables with which the libraries read an Ingress. `None` for an object whose annotations they do not read.
-    tables: Option<Vec<Table>>,
 }
 
-/// Returns the keys that restrict access and have no effect. It needs no lookups, so that every edition can call it.
+/// Returns the keys that restrict access, for an object whose annotations no table reads. The plugin `gateway-api` calls
+/// it for routes.
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn unenforced(
-    _: &mut Translation,
-    RestrictionInput { annotations, tables }: RestrictionInput,
-) -> Result<Vec<String>> {
-    let is_unenforced = |key: &str, value: &Value| {
-        let Some(tables) = &tables else { return suggests_restriction(key, value) };
-        let native = key.strip_prefix(PREFIX);
-        let mut rows = tables.iter().filter_map(|table| table.row(key)).peekable();
-        if rows.peek().is_none() {
-            // The library `ingress` closes the routes for the keys of a controller whose library is not loaded. In
-            // the first edition, it does not know the Go HAPTIC.
-            let is_unknown = key.starts_with(GO_HAPTIC_PREFIX) || (native.is_some() && !basic::is_basic(key));
-            return is_unknown && suggests_restriction(key, value);
-        }
-        rows.any(|row| {
-            let is_marked =
-                row.access || row.option.as_deref().or(native).is_some_and(|option| restricts(option, value));
-            row.class == Class::NoEffect && is_marked && !row.harmless.contains(&to_text(value).trim().to_lowercase())
-        })
-    };
-    Ok(annotations.iter().filter(|(key, value)| is_unenforced(key, value)).map(|(key, _)| key.clone()).collect())
+pub(crate) fn unenforced(_: &mut Translation, input: RestrictionInput) -> Result<Vec<String>> {
+    let restrictions = input.annotations.into_iter().filter(|(key, value)| suggests_restriction(key, value));
+    Ok(restrictions.map(|(key, _)| key).collect())
 }
 
 /// Returns whether the name or the text of an annotation suggests that it restricts access.

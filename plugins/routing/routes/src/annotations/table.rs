@@ -103,7 +103,7 @@ impl Table {
         (!row.service.is_null() && row.service != false).then_some(row.access)
     }
 
-    pub(super) fn row(&self, key: &str) -> Option<&Key> {
+    fn row(&self, key: &str) -> Option<&Key> {
         self.keys.get(split(key).1).filter(|_| self.matches_prefix(key))
     }
 

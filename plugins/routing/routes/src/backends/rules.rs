@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use translation::{Finding, Reason, Translation, non_empty, pair};
+use translation::{non_empty, pair};
 
 use super::{Backend, BackendKind};
 use crate::{is_default, options::Options};
@@ -61,9 +61,6 @@ pub(crate) struct BackendRules {
 struct RetryOn {
     conditions: Vec<String>,
     is_for_all_methods: bool,
-    /// Whether the status 429 is skipped, because this HAProxy lacks it.
-    #[serde(skip)]
-    lacks_429: bool,
 }
 
 impl BackendRules {
@@ -93,7 +90,7 @@ impl BackendRules {
         self.has_affinity = options.affinity_cookie.is_some();
         // The retries of a route's rule win over those of its policy.
         if self.route_retry.is_empty() {
-            self.retry_on = options.retry_on.map(|conditions| RetryOn::new(conditions, haproxy));
+            self.retry_on = options.retry_on.map(RetryOn::new);
             self.retries = options.retries.filter(|retries| *retries != DEFAULT_RETRIES);
         }
         self.is_repeatable = options.repeatable_requests == Some(true)
@@ -123,13 +120,6 @@ impl BackendRules {
         self.retry_on.is_some() || !self.route_retry.is_empty()
     }
 
-    pub(super) fn report(&self, translation: &mut Translation, HaproxyVersion(major, minor): HaproxyVersion) {
-        if self.retry_on.as_ref().is_some_and(|retry| retry.lacks_429) {
-            let message = format!("HAProxy {major}.{minor} cannot retry after status 429");
-            translation.warn(&Finding::warning(Reason::UnsupportedAnnotation, message, "use HAProxy 3.2 or newer"));
-        }
-    }
-
     /// Returns the first directive, also among `others`, that may not work in a copy of the backend.
     pub(super) fn uncopyable<'a>(&'a self, others: &'a str) -> Option<&'a str> {
         let lines = self.directives.iter().flat_map(|text| text.lines()).chain(others.lines());
@@ -139,10 +129,8 @@ impl BackendRules {
 }
 
 impl RetryOn {
-    fn new(mut conditions: Vec<String>, haproxy: HaproxyVersion) -> Self {
-        let mut take = |name: &str| conditions.extract_if(.., |condition| condition == name).count() > 0;
-        let is_for_all_methods = take("non-idempotent");
-        let lacks_429 = haproxy < HaproxyVersion(3, 2) && take("429");
-        Self { conditions: non_empty(conditions).unwrap_or(vec!["none".to_owned()]), is_for_all_methods, lacks_429 }
+    fn new(mut conditions: Vec<String>) -> Self {
+        let is_for_all_methods = conditions.extract_if(.., |condition| condition == "non-idempotent").count() > 0;
+        Self { conditions: non_empty(conditions).unwrap_or(vec!["none".to_owned()]), is_for_all_methods }
     }
 }

@@ -12,9 +12,7 @@ pub(super) fn resolve(translation: &mut Translation, application: &str) -> Resul
     let agents = translation.get::<OptionMap>(Query::setting("firewall_agents"))?;
     let lists = agents.values().filter_map(|agent| agent["applications"].as_array());
     let known: Vec<_> = lists.flatten().map(to_text).collect();
-    let hint = if translation.is_overridden("filters/69-firewall", r"param\(firewall\)")? {
-        "load a current version of the library route-policies".to_owned()
-    } else if known.is_empty() {
+    let hint = if known.is_empty() {
         "add it to the setting firewall_agents".to_owned()
     } else if !known.contains(&application) {
         format!("use one of {}, or add it to the setting firewall_agents", known.join(", "))

@@ -3,7 +3,7 @@
 pub(crate) mod nearby;
 pub(crate) mod resilience;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::{Value, json};
 use translation::{Finding, without_nulls};
 
@@ -39,16 +39,6 @@ pub(crate) struct BackendVariant {
     pub(crate) is_upstream: bool,
 }
 
-/// The algorithm that the basic annotations select.
-#[derive(Clone, Copy)]
-pub(crate) enum Balance<'a> {
-    Default(&'a str),
-    /// An override has set it, which wins over every annotation.
-    Fixed(&'a str),
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct ProtocolInput {
     /// The protocol and its Secrets.
     pub(crate) policy: OptionMap,
@@ -59,7 +49,7 @@ pub(crate) struct ProtocolInput {
     pub(crate) has_check: bool,
 }
 
-#[derive(Default, Serialize)]
+#[derive(Default)]
 pub(crate) struct Protocol {
     /// The keywords of each server, except those that name files. `None` if `problem` is set.
     pub(crate) keywords: Option<Value>,
@@ -67,7 +57,6 @@ pub(crate) struct Protocol {
     pub(crate) problem: Option<Finding>,
 }
 
-#[derive(Serialize)]
 pub(crate) struct SecretFile {
     /// The server keyword that names the file.
     pub(crate) keyword: &'static str,
@@ -80,7 +69,7 @@ pub(crate) struct SecretFile {
 }
 
 /// Returns the backend settings for the options, or `None` if they equal those of a plain backend.
-pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Balance<'_>) -> Option<BackendVariant> {
+pub(crate) fn variant(options: &Options, directives: Option<&str>, plain_balance: &str) -> Option<BackendVariant> {
     let health_check =
         [options.check_interval, options.check_timeout, options.check_port, options.check_rise, options.check_fall];
     let has_health_check = health_check != [None; 5] || options.check_path.is_some() || options.check_request.is_some();
@@ -114,12 +103,11 @@ pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Bala
         || options.compression.is_some()
         || is_on(options.repeatable_requests)
         || options.service_upstream.is_some();
-    let (Balance::Default(plain) | Balance::Fixed(plain)) = balance;
     let wanted = options.hash_by.as_ref().map(|_| "hash var(txn.hash)").or(options.load_balance.as_deref());
-    let balance = wanted.filter(|_| matches!(balance, Balance::Default(_))).unwrap_or(plain).to_owned();
+    let balance = wanted.unwrap_or(plain_balance).to_owned();
     let policy = without_nulls(protocol);
     let mut keywords = without_nulls(keywords);
-    if balance == plain && !has_rules && policy == json!({}) && keywords == json!({}) {
+    if balance == plain_balance && !has_rules && policy == json!({}) && keywords == json!({}) {
         return None;
     }
     if HASHED.iter().any(|start| balance.starts_with(start)) {

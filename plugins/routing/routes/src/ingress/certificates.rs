@@ -18,7 +18,6 @@ pub(crate) struct CertificateInput {
     /// The names that the certificate is for.
     names: Vec<String>,
     /// The names in the certificate, if it also serves the rules' hosts that no entry of `spec.tls` lists.
-    #[serde(default)]
     subjects: Vec<String>,
     spec: Option<Spec>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.

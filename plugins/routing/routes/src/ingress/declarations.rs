@@ -36,7 +36,6 @@ pub(crate) struct DeclarationInput {
     normalize_paths: bool,
     untrusted_tenants: bool,
     tls_passthrough: bool,
-    #[serde(default)]
     needs_outline: bool,
 }
 

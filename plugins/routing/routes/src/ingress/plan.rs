@@ -6,7 +6,7 @@ mod implicit;
 use std::collections::BTreeMap;
 
 use route_model::{Match, Target};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::Value;
 use translation::{Finding, Metadata, Result, Translation};
 
@@ -21,41 +21,37 @@ use super::{
     summary::IngressSummary,
     target::TargetSettings,
 };
-use crate::options::{OptionMap, Options};
+use crate::options::Options;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct PlanContext {
-    pub(super) summary: Option<IngressSummary>,
-    /// The results of the basic annotations. In the second edition, they may come from overrides.
+pub(super) struct PlanContext {
+    pub(super) summary: IngressSummary,
     pub(super) is_closed: bool,
+    pub(super) is_passthrough: bool,
+    /// The algorithm that the basic annotations select.
     pub(super) balance: String,
-    pub(super) policy: OptionMap,
     pub(super) settings: TargetSettings,
-    #[serde(default)]
     pub(super) marks: HostMarks,
     /// Whether each [`PathTarget`] gets its options.
-    #[serde(skip)]
     pub(super) keeps_options: bool,
 }
 
-#[derive(Default, Serialize)]
-pub(crate) struct Plan {
+#[derive(Serialize)]
+pub(super) struct Plan {
     pub(super) paths: Vec<PlannedPath>,
     /// `None` for a plain Ingress.
-    pub(crate) annotated: Option<AnnotatedPlan>,
+    pub(super) annotated: Option<AnnotatedPlan>,
 }
 
 /// The part of a plan that only an Ingress with options has: the targets and backend variants that its paths refer to,
 /// and its additional routes.
 #[derive(Default, Serialize)]
-pub(crate) struct AnnotatedPlan {
+pub(super) struct AnnotatedPlan {
     pub(super) targets: Vec<Target>,
     pub(super) variants: Vec<BackendVariant>,
     /// The complete arguments of `declare_route`.
     pub(super) routes: Vec<Value>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.
-    pub(crate) extra_hosts: BTreeMap<String, String>,
+    pub(super) extra_hosts: BTreeMap<String, String>,
     pub(super) borrowed_certificates: Vec<BorrowedCertificate>,
 }
 
@@ -63,10 +59,7 @@ pub(crate) struct AnnotatedPlan {
 #[derive(Serialize)]
 pub(super) struct PlannedPath {
     pub(super) field: String,
-    pub(super) host: Option<String>,
     pub(super) path: String,
-    #[serde(rename = "pathType")]
-    pub(super) path_type: Value,
     pub(super) backend: Value,
     pub(super) route: PartialRoute,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -106,7 +99,7 @@ pub(super) struct PathTarget {
     pub(super) options: Option<Options>,
 }
 
-pub(crate) fn build(
+pub(super) fn build(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &Spec,
@@ -115,7 +108,7 @@ pub(crate) fn build(
     shares_hosts: bool,
 ) -> Result<Plan> {
     Ok(match context.filter(|context| context.has_options(hosts)) {
-        Some(PlanContext { summary: Some(summary), .. }) if summary.is_canary() => {
+        Some(PlanContext { summary, .. }) if summary.is_canary() => {
             canary::report(translation, metadata, spec, hosts, &summary)?;
             Plan { paths: Vec::new(), annotated: Some(AnnotatedPlan::default()) }
         }
@@ -132,42 +125,22 @@ impl PlanContext {
     /// Makes the plan keep the options of each path, and returns those of the Ingress.
     pub(super) fn keep_options(&mut self) -> Options {
         self.keeps_options = true;
-        self.summary
-            .as_ref()
-            .map(|summary| summary.options.as_ref().unwrap_or(&summary.own).clone())
-            .unwrap_or_default()
-    }
-
-    pub(crate) fn is_canary(&self, hosts: &NamespaceHosts<'_>) -> bool {
-        self.has_options(hosts) && self.summary.as_ref().is_some_and(IngressSummary::is_canary)
+        self.summary.options.as_ref().unwrap_or(&self.summary.own).clone()
     }
 
     fn has_options(&self, hosts: &NamespaceHosts<'_>) -> bool {
-        let needs_options = |summary: &IngressSummary| summary.options.is_some() || summary.closed;
-        !self.policy.contains_key("passthrough")
-            && (self.summary.as_ref().is_some_and(needs_options) || hosts.any_needs_policy())
+        !self.is_passthrough && (self.summary.options.is_some() || self.summary.closed || hosts.any_needs_policy())
     }
 }
 
 impl PlannedPath {
     /// Plans a path without options, and reports its warning.
     fn new(translation: &mut Translation, path: IngressPath<'_>) -> Self {
-        let IngressPath { field, host, text, path_type, backend, matching, claimed, yields, problem, warning, .. } =
-            path;
+        let IngressPath { field, host, text, backend, matching, claimed, yields, problem, warning, .. } = path;
         if let Some(finding) = &warning {
             translation.warn(finding);
         }
-        let route =
-            PartialRoute { name: String::new(), hosts: host.iter().cloned().collect(), matching, claimed, yields };
-        Self {
-            field,
-            host,
-            path: text,
-            path_type: path_type.clone(),
-            backend: backend.clone(),
-            route,
-            problem,
-            target: None,
-        }
+        let route = PartialRoute { name: String::new(), hosts: host.into_iter().collect(), matching, claimed, yields };
+        Self { field, path: text, backend: backend.clone(), route, problem, target: None }
     }
 }

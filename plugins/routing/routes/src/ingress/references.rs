@@ -191,14 +191,7 @@ impl References<'_> {
 
     /// Returns whether any API key is usable.
     fn declare_api_keys(self, translation: &mut Translation, secret: &str) -> Result<bool> {
-        // An older script would ignore the field.
-        let is_unsupported = translation.is_overridden("", r"function\scheck_api_key")?;
         let data = self.read_secret(translation, ReferringOption("api-key-secret", secret), UserFormat::Map)?;
-        if is_unsupported {
-            let message = "the loaded route-access.lua does not support API keys";
-            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, "update the override"));
-            return Ok(false);
-        }
         Ok(data.is_some_and(|data| api_keys::declare(translation, secret, &data)))
     }
 

@@ -40,27 +40,19 @@ pub(super) fn host_keys<'a>(spec: &'a Spec, extra_hosts: impl Iterator<Item = &'
     hosts.into_iter().map(key).collect()
 }
 
+/// Emits each path under the key `DOMAIN, LABEL, SEGMENT…, /`. It also emits the keys of the paths that contain the
+/// Ingress's paths or lie below them. The comparison reads only those keys, so it stays cheap on a host with many
+/// tenants.
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn publish_shared_paths(
     translation: &mut Translation,
     SharingInput { metadata, spec, extra_hosts }: SharingInput,
 ) -> Result<()> {
-    publish(translation, &metadata, &spec.unwrap_or_default(), extra_hosts.iter());
-    Ok(())
-}
-
-/// Emits each path under the key `DOMAIN, LABEL, SEGMENT…, /`. It also emits the keys of the paths that contain the
-/// Ingress's paths or lie below them. The comparison reads only those keys, so it stays cheap on a host with many
-/// tenants.
-pub(crate) fn publish<'a>(
-    translation: &mut Translation,
-    metadata: &Metadata,
-    spec: &'a Spec,
-    extra_hosts: impl Iterator<Item = &'a String>,
-) {
+    let spec = spec.unwrap_or_default();
     let own = spec.host_paths().map(|(host, path)| (host, path.text(), path.path_type == "Exact"));
-    let paths =
-        own.chain(extra_hosts.map(|host| (&**host, "/".to_owned(), false))).filter(|(host, ..)| !host.is_empty());
+    let paths = own
+        .chain(extra_hosts.iter().map(|host| (&**host, "/".to_owned(), false)))
+        .filter(|(host, ..)| !host.is_empty());
     let age = metadata.age();
     let mut above = Vec::new();
     let mut below = Vec::new();
@@ -72,7 +64,7 @@ pub(crate) fn publish<'a>(
         let stem: String = segments.iter().flat_map(|segment| ["/", segment]).collect();
         let route = format!("{host}{}", if stem.is_empty() { "/" } else { &stem });
         let start = stem + "/";
-        let Metadata { namespace, name, .. } = metadata;
+        let Metadata { namespace, name, .. } = &metadata;
         let prefix = (!is_exact).then_some(&*route);
         let entry = SharedPath { route: &route, prefix, start: &start, namespace, name, age: &age };
         translation.emit_typed("ingress-paths", key(label, segments.len()), entry);
@@ -86,6 +78,7 @@ pub(crate) fn publish<'a>(
         }
     }
     translation.emit_typed("ingress-own-paths", [&metadata.namespace, &metadata.name], (age, above, below));
+    Ok(())
 }
 
 /// Returns the literal segments at the start of a path. The last may be only the start of one.

@@ -10,7 +10,7 @@ use super::{Spec, facts, guards, marks};
 use crate::{
     address_lists::config_maps,
     alternatives::satisfy,
-    annotations::{self, AnnotationSettings, Origin, Table, basic},
+    annotations::{self, AnnotationSettings, Origin, Table},
     options::{OptionMap, Options, ProxyProtocol, is_on, restricts_access},
 };
 
@@ -33,8 +33,6 @@ pub(crate) struct SummaryInput {
     defaults: Options,
     default_annotations: OptionMap,
     settings: AnnotationSettings,
-    /// Whether other units can still read what this one emits.
-    publishes: bool,
 }
 
 /// A value of the collection `ingress-options`.
@@ -67,9 +65,6 @@ pub(crate) struct IngressSummary {
     /// The address lists that the connections of TLS passthrough must pass.
     #[serde(skip_serializing_if = "Options::is_empty")]
     pub(super) passthrough_lists: Options,
-    /// The parsed basic annotations, with which the second stage detects the values that a user's override has changed.
-    /// `None` without such keys.
-    pub(super) basic: Option<BasicSummary>,
 }
 
 /// The options for the paths of one Service, whose annotations override those of the Ingress.
@@ -80,12 +75,6 @@ pub(super) struct ServiceSummary {
     pub(super) closed: bool,
     /// Whether one of the Service's own keys restricts access.
     pub(super) restricts: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct BasicSummary {
-    pub(super) balance: String,
-    pub(super) policy: OptionMap,
 }
 
 pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result<IngressSummary> {
@@ -100,11 +89,11 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
         annotations::read(translation, &mut reader)?.summary;
     let mut summary =
         IngressSummary { options, own, protected, closed, handled, protection, ..IngressSummary::default() };
-    if let Some(options) = summary.options.as_ref().filter(|_| input.publishes && !summary.is_canary()) {
+    if let Some(options) = summary.options.as_ref().filter(|_| !summary.is_canary()) {
         facts::publish(translation, &metadata, &reader.spec, options)?;
         marks::publish(translation, &metadata, &reader.spec, options, &summary.own, &all);
     }
-    if let Some(options) = summary.options.as_ref().filter(|_| input.publishes) {
+    if let Some(options) = &summary.options {
         config_maps::request(translation, options);
     }
     if let Some(options) = summary.options.as_ref().filter(|_| !summary.closed) {
@@ -118,11 +107,6 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
     }
     summary.read_passthrough(translation, &reader.settings);
     summary.guarded = summary.protected || summary.closed || guards::has_restriction(&all, &input.default_annotations);
-    if all.keys().any(|key| basic::is_basic(key)) {
-        let basic = basic::parse(&all);
-        let policy = basic.policy.into_iter().map(|(field, text)| (field.to_owned(), text.into())).collect();
-        summary.basic = Some(BasicSummary { balance: basic.balance, policy });
-    }
     if summary.options.is_some() && !summary.is_canary() {
         summary.own = Options::default();
     }
@@ -211,7 +195,7 @@ impl IngressSummary {
         let mut restrictions = self.options.clone().unwrap_or_default();
         restrictions.retain(|name| restricts_access(name) || HTTP_CONTROLS.contains(&name));
         let has_only_lists = self.has(|options| options.passthrough_address_lists)
-            && settings.passthrough_lists
+            && settings.tls_passthrough
             && self.services.values().all(|service| !service.restricts)
             && restrictions.names().iter().all(|name| name.ends_with("-list"));
         let lists = [&restrictions.allow_list, &restrictions.deny_list];

@@ -20,8 +20,7 @@ use crate::{
     annotations::{basic, fields::option_path},
     checks::{self, DeclaredCheck},
     ingress::{
-        ServiceRef, access,
-        backend::{self, Balance},
+        ServiceRef, access, backend,
         references::has_endpoints,
         target::{self, Host, TargetSettings},
         url::mark_auth_endpoint,
@@ -408,20 +407,12 @@ impl PolicyLayers {
         if !rules.is_empty() || resolved.directives.is_some() {
             options.backend_directives = Some(String::new());
         }
-        let balance = Balance::Default(basic::DEFAULT_BALANCE);
-        let Some(mut variant) = backend::variant(&options, resolved.directives.as_deref(), balance) else {
+        let Some(mut variant) = backend::variant(&options, resolved.directives.as_deref(), basic::DEFAULT_BALANCE)
+        else {
             return Ok(());
         };
         variant.rules.overlay(rules);
-        if translation.is_overridden("gateway-backend", "_gateway-variant")? {
-            let problem = "the backend settings of a RoutePolicy, which the override of gateway-backend does not read";
-            let protects = options.backend_ca_secret.is_some() || resolved.directives.is_some();
-            let closed = protects.then(|| format!("it needs {problem}; update the override"));
-            self.effect.closed = self.effect.closed.take().or(closed);
-            self.effect.limited.push(problem.to_owned());
-        } else {
-            self.effect.variant = Some(json!(variant));
-        }
+        self.effect.variant = Some(json!(variant));
         Ok(())
     }
 

@@ -14,6 +14,7 @@ fn read(option: &str, row: &Value, field: &str, value: &Value) -> Translated {
 fn read_in(mut world: Value, option: &str, row: &Value, field: &str, value: &Value) -> Translated {
     let settings = json!({
         "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "", "tls_passthrough": false,
+        "server_timeout": null,
     });
     let table = json!({ "rank": 0, "prefixes": ["haptic.rs/"], "keys": { option: row } });
     let input =

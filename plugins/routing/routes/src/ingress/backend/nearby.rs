@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// The fixed number of per-zone backends, for HAProxy versions that cannot add backends at run time.
@@ -11,8 +10,6 @@ const ZONE_SLOTS: usize = 6;
 /// zone's backend, and further zones the main one.
 const MAX_LOCALITIES: usize = 256;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct NearbyInput {
     /// The Service's `spec.trafficDistribution`.
     pub(crate) distribution: Option<String>,
@@ -21,7 +18,6 @@ pub(crate) struct NearbyInput {
     pub(crate) adds_backends: bool,
 }
 
-#[derive(Serialize)]
 pub(crate) struct EndpointGroup {
     /// The end of the backend's name.
     pub(crate) name: String,

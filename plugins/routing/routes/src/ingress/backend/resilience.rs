@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use translation::without_nulls;
 
@@ -25,15 +25,8 @@ pub(crate) struct Resilience {
     outlier_ejection_time: Option<u64>,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum ResilienceOutcome {
-    Keywords(Value),
-    Error(String),
-}
-
 /// Validates the options of `declare_backend`, and returns their server keywords.
-pub(crate) fn check(given: Resilience) -> ResilienceOutcome {
+pub(crate) fn check(given: Resilience) -> Result<Value, String> {
     let limits: [(&str, Option<u64>, RangeInclusive<u64>, &str); 3] = [
         ("slow-start", given.slow_start, 0..=HOUR, "at most 1h"),
         ("outlier-errors", given.outlier_errors, 0..=1000, "at most 1000"),
@@ -42,12 +35,12 @@ pub(crate) fn check(given: Resilience) -> ResilienceOutcome {
     if let Some((name, .., expected)) =
         limits.iter().find(|(_, limit, range, _)| limit.is_some_and(|limit| !range.contains(&limit)))
     {
-        return ResilienceOutcome::Error(format!("the option {name} must be {expected}"));
+        return Err(format!("the option {name} must be {expected}"));
     }
     let Resilience { slow_start, outlier_errors, outlier_ejection_time } = given;
     let mut keywords = json!({});
     add_keywords(&Options { slow_start, outlier_errors, outlier_ejection_time, ..Options::default() }, &mut keywords);
-    ResilienceOutcome::Keywords(without_nulls(keywords))
+    Ok(without_nulls(keywords))
 }
 
 /// Adds to the keywords of a server, which already have those of its health checks.
@@ -111,6 +104,6 @@ mod tests {
     #[test]
     fn rejects_an_ejection_time_below_a_second() {
         let given = Resilience { outlier_ejection_time: Some(30), ..Resilience::default() };
-        assert!(matches!(check(given), ResilienceOutcome::Error(_)));
+        assert!(check(given).is_err());
     }
 }

@@ -131,13 +131,12 @@ impl IngressAnnotations {
             ..Backend::default()
         });
         let is_canary = summary.is_canary();
-        let policy = backend.policy.clone();
         let balance = backend.balance.as_deref().unwrap_or(basic::DEFAULT_BALANCE).to_owned();
         let context = Some(PlanContext {
-            summary: Some(summary),
+            summary,
             is_closed,
             balance,
-            policy,
+            is_passthrough: passthrough.is_some(),
             settings,
             marks,
             keeps_options: false,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use route_model::{CLOSED_BACKEND, Route, TableFormat, Target, text};
+use route_model::{CLOSED_BACKEND, Route, Target, text};
 use serde::Serialize;
 use serde_json::{Value, json};
 use translation::{Finding, Metadata, Result, Stop, Translation, to_text};
@@ -170,9 +170,7 @@ impl<'a> RouteBuilder<'a> {
         let PartialRoute { name, hosts, matching, claimed, yields } = path.route.clone();
         let targets = vec![target];
         let checks = Vec::new();
-        let format = TableFormat::default();
-        let route =
-            Route { name, hosts, listener: None, matching, targets, checks, shared: false, claimed, yields, format };
+        let route = Route { name, hosts, listener: None, matching, targets, checks, shared: false, claimed, yields };
         Ok((backends, self.encoder.groups(translation, route).map_err(|problem| Finding::invalid(problem, FIX_ROUTE))?))
     }
 

@@ -4,7 +4,6 @@ mod hosts;
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
 use translation::{Metadata, Result, Translation, non_empty};
 
 use super::{AnnotatedPlan, PathTarget, Plan, PlanContext, PlannedPath, implicit};
@@ -13,22 +12,19 @@ use crate::{
         self,
         config_maps::{self, Loader},
     },
-    annotations::basic,
     checks::ingress::IngressChecks,
     ingress::{
-        ServiceRef, Spec,
-        backend::{self, Balance},
+        ServiceRef, Spec, backend,
         canary::BALANCE_OPTIONS,
         facts::NamespaceHosts,
         guards,
         marks::HostMarks,
         paths::{self, IngressPath},
         references::{References, ResolvedReferences, has_endpoints},
-        summary::IngressSummary,
         target::{self, TargetSettings},
         variables::PolicyTexts,
     },
-    options::{OptionMap, Options, is_on},
+    options::{Options, is_on},
 };
 
 /// The options of an Ingress or of one of its Services, with their references.
@@ -47,7 +43,7 @@ struct Planner<'a> {
     hosts: &'a NamespaceHosts<'a>,
     marks: &'a HostMarks,
     settings: &'a TargetSettings,
-    balance: Balance<'a>,
+    balance: &'a str,
     /// The hosts of the rules, and the aliases of the first.
     own_hosts: Vec<String>,
     aliases: Vec<String>,
@@ -66,10 +62,8 @@ pub(super) fn translate(
     context: PlanContext,
     shares_hosts: bool,
 ) -> Result<Plan> {
-    let mut summary = context.summary.unwrap_or_default();
-    let overrides = overridden_options(&context.policy, &summary);
-    let is_fixed = context.balance != summary.basic.as_ref().map_or(basic::DEFAULT_BALANCE, |basic| &basic.balance);
-    let mut main = ScopedOptions::new(summary.options.take().unwrap_or(summary.own), &overrides)?;
+    let summary = context.summary;
+    let mut main = ScopedOptions::new(summary.options.unwrap_or(summary.own));
     main.options.default_backend_for_all.take_if(|_| !shares_hosts);
     let own_hosts = non_empty(spec.served_hosts()).unwrap_or(vec![String::new()]);
     let wanted = main.options.host_aliases.iter().flatten().filter(|alias| !own_hosts.contains(alias)).cloned();
@@ -95,7 +89,7 @@ pub(super) fn translate(
     resolve(&mut main, summary.closed)?;
     let mut services = BTreeMap::new();
     for (name, service) in summary.services {
-        let mut scope = ScopedOptions::new(service.options, &overrides)?;
+        let mut scope = ScopedOptions::new(service.options);
         resolve(&mut scope, service.closed)?;
         services.insert(name, scope);
     }
@@ -106,7 +100,7 @@ pub(super) fn translate(
         hosts,
         marks: &context.marks,
         settings: &context.settings,
-        balance: if is_fixed { Balance::Fixed(&context.balance) } else { Balance::Default(&context.balance) },
+        balance: &context.balance,
         own_hosts,
         aliases,
         is_protected: summary.protected || main.resolved.is_none(),
@@ -134,19 +128,6 @@ pub(super) fn translate(
     Ok(Plan { paths, annotated: Some(planner.annotated) })
 }
 
-/// Returns as options the fields that a user's override of the snippet `ingress-policy` has set differently from the
-/// annotations.
-fn overridden_options(policy: &OptionMap, summary: &IngressSummary) -> OptionMap {
-    let is_changed = |(field, value): &(&String, &Value)| {
-        summary.basic.as_ref().and_then(|basic| basic.policy.get(*field)) != Some(value)
-    };
-    let option = |(field, value): (&String, &Value)| {
-        let value = if field == "redirect" { json!(value == "true" || value == true) } else { value.clone() };
-        Some((basic::field_option(field)?.to_owned(), value))
-    };
-    policy.iter().filter(is_changed).filter_map(option).collect()
-}
-
 /// Returns the position of an item, and appends it unless it is among the last eight. That is enough, because paths
 /// with equal items are adjacent.
 fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
@@ -160,9 +141,8 @@ fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
 // === impl ScopedOptions ===
 
 impl ScopedOptions {
-    fn new(mut options: Options, overrides: &OptionMap) -> Result<Self> {
-        options.set_all(overrides)?;
-        Ok(Self { options, written_lists: Options::default(), resolved: None })
+    fn new(options: Options) -> Self {
+        Self { options, written_lists: Options::default(), resolved: None }
     }
 
     /// Replaces address lists with references, once for all paths. Returns false after a finding if one is unusable.
