@@ -1,11 +1,11 @@
-//! An honest plugin with all three contracts, built against its own copy of the text of generation 1.0.0 and nothing
-//! else of haptic. The host must run it as long as it serves that generation.
+//! An honest plugin with all three contracts, built against the WIT of generation 1.0.0 and nothing else of haptic.
+//! The host must run it as long as it supports that generation.
 //!
 //! The crate has its own lints, because its generated bindings are unsafe code.
 
 #[allow(clippy::pedantic, clippy::same_length_and_capacity, reason = "generated")]
 mod bindings {
-    wit_bindgen::generate!({ path: "wit", world: "haptic:plugin/plugin", generate_all });
+    wit_bindgen::generate!({ path: "../../../wit/haptic-plugin-1.0.0", world: "haptic:plugin/plugin", generate_all });
 }
 
 use bindings::{
