@@ -1,6 +1,5 @@
 //! A documented override applies to plain and annotated Ingresses alike, and never removes their access control.
 
-use haptic_editions::REPLACEABLE_SNIPPETS;
 use serde_json::json;
 
 use super::{
@@ -9,31 +8,29 @@ use super::{
     text,
 };
 
-/// Returns the configuration and the prefix routes for a plain Ingress and for one with an address list.
-fn render(snippet: &str, template: &str) -> (String, [String; 2]) {
+/// Returns the configuration for a plain Ingress and for one with an address list.
+fn render(snippet: &str, template: &str) -> String {
     let listed = ingress("listed", &rule("listed.example", "/a", "Prefix")).replace(
         "namespace: shop}",
         "namespace: shop, annotations: {haptic.rs/allow-list: 192.0.2.1, haptic.rs/retries: '1'}}",
     );
     let objects = format!("{SHOP}ingresses:\n{listed}{}", ingress("plain", &rule("plain.example", "/a", "Prefix")));
     let fixture = Fixture::with_library("annotations").snippet(snippet, template);
-    let editions: Vec<_> =
-        fixture.candidate().warnings.iter().map(|warning| warning.message.contains("edition v2")).collect();
-    assert_eq!(editions, if REPLACEABLE_SNIPPETS.contains(&snippet) { &[][..] } else { &[true] });
+    assert!(fixture.candidate().warnings.is_empty());
     let rendered = fixture.render(&objects);
     assert_eq!(findings(&rendered), [] as [&str; 0]);
     let routes: Vec<_> = text(&rendered, "maps/path-prefix.map").lines().map(str::to_owned).collect();
-    let [listed, plain] = routes.try_into().unwrap();
+    let [listed, plain]: [String; 2] = routes.try_into().unwrap();
     assert!(
         listed.contains("192.0.2.1") && listed.contains("guard=1") && !plain.contains("guard"),
         "{listed}\n{plain}"
     );
-    (text(&rendered, "haproxy.cfg"), [listed, plain])
+    text(&rendered, "haproxy.cfg")
 }
 
 #[test]
 fn own_rules_reach_both_backends() {
-    let (config, _) =
+    let config =
         render("ingress-backend-rules", "http-request set-header X-{{ item.metadata.name }} {{ backend.service }}");
     assert!(["X-listed web\n", "X-plain web\n", "retries 1\n"].iter().all(|line| config.contains(line)), "{config}");
 }
@@ -42,7 +39,7 @@ fn own_rules_reach_both_backends() {
 fn protected_ingress_is_closed_whichever_step_fails() {
     let listed = ingress("listed", &rule("listed.example", "/a", "Prefix"))
         .replace("namespace: shop}", "namespace: shop, annotations: {haptic.rs/allow-list: 192.0.2.1}}");
-    for step in ["_ingress-annotations", "ingress-backend-rules", "_backend"] {
+    for step in ["handled-annotations/own", "ingress-backend-rules", "ingress-backend-lines/own"] {
         let fixture = Fixture::with_library("annotations").snippet(step, "{{ fail('broken') }}");
         let routes = text(&fixture.render(&format!("{SHOP}ingresses:\n{listed}")), "maps/path-prefix.map");
         assert!(routes.starts_with("listed.example/a/ haptic-closed"), "{step}: {routes}");
@@ -118,43 +115,4 @@ fn spare_profiles_come_last_and_name_their_purpose() {
     assert_eq!(used.matches("\ndefaults profile-").count(), 1);
     assert_eq!(spare.matches("\ndefaults profile-").count(), spare.matches("no reload is needed for a").count());
     assert!(spare.contains("leastconn and affinity") && !spare.contains("an Ingress without options"), "{spare}");
-}
-
-#[test]
-fn path_override_changes_the_route() {
-    let template = "{% macro route(host, path) %}{% call(target) with_target(path) %}\
-        {{ declare_route(dict(path.route, hosts=['www.' ~ host], targets=[target])) }}{% endcall %}{% endmacro %}";
-    assert!(render("ingress-path", template).1.iter().all(|route| route.starts_with("www.")));
-}
-
-#[test]
-fn path_override_that_writes_map_entries_itself_keeps_the_policy() {
-    let template = "{% macro route(host, path) %}{% set name = name_of(path.backend) | trim %}\
-        {{ declare(name, path.backend.service) }}\
-        {{ map_entry('path-prefix.map', key=['www.', host, path.path, '/'], value=name) }}{% endmacro %}";
-    assert!(render("ingress-path", template).1.iter().all(|route| route.starts_with("www.")));
-}
-
-#[test]
-fn rules_override_can_pass_paths_of_the_spec_and_its_own() {
-    for (path, start) in [("path", ".example/a/ "), ("dict(path, path='/v2' ~ path.path)", ".example/v2/a/ ")] {
-        let template = "{% for rule in spec.rules %}{% for path in rule.http.paths %}\
-            {{ route(rule.host, PATH) }}{% endfor %}{% endfor %}";
-        let (_, routes) = render("ingress-rules", &template.replace("PATH", path));
-        assert!(routes.iter().all(|route| route.contains(start)), "{routes:?}");
-    }
-}
-
-#[test]
-fn backend_override_declares_both_backends() {
-    let template = "{% macro declare(name, ref) %}{% call backend(name, from='haptic', balance=balance) %}\n\
-        {{ settings }}\nfullconn 77\n{{ servers(ref) }}{% endcall %}{% endmacro %}";
-    let (config, _) = render("ingress-backend", template);
-    assert!(config.matches("fullconn 77").count() == 2 && config.contains("retries 1"), "{config}");
-}
-
-#[test]
-fn policy_override_applies_to_an_ingress_with_options() {
-    let (_, [listed, _]) = render("ingress-policy", "{% set state.policy = {'hsts': 'max-age=7'} %}");
-    assert!(listed.contains("max-age%3D7"), "{listed}");
 }

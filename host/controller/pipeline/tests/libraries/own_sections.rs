@@ -40,7 +40,6 @@ fn verdict(old: &Rendered, next: &Rendered) -> Verdict {
         pending_deletes: &BTreeSet::new(),
         reload_pending: false,
         pending: None,
-        deletes_crt_list_entries: true,
     };
     diff(&next.plan, &next.files, &baseline).verdict
 }
