@@ -186,7 +186,7 @@ fn read(
             attempt_remarks,
         };
         if !is_served {
-            source.keep("the whole Ingress, which the current edition of the bundled libraries does not serve");
+            source.keep("the whole Ingress, which the bundled libraries do not serve");
         }
         sources.push(source);
     }

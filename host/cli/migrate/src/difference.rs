@@ -178,7 +178,7 @@ impl<'de> Deserialize<'de> for Condition {
 
 #[cfg(test)]
 mod tests {
-    use haptic_editions::BundledLibrary;
+    use haptic_config::BundledLibrary;
 
     use super::*;
 

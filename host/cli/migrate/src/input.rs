@@ -4,8 +4,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use haptic_command::foreign_policies::is_foreign_group;
-use haptic_config::ConfigObjects;
-use haptic_editions::BundledLibrary;
+use haptic_config::{BundledLibrary, ConfigObjects};
 use haptic_kubernetes::{Api, ApiError, ClusterAccess, Limits, Objects, connect};
 use haptic_model::Finding;
 use haptic_store::RawObject;

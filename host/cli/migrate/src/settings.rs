@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_editions::BundledLibrary;
+use haptic_config::BundledLibrary;
 use haptic_model::{Finding, Severity};
 use haptic_store::RawObject;
 use haptic_util::json::items;

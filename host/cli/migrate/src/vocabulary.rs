@@ -7,7 +7,7 @@ use std::{
 };
 
 use haptic_command::markdown::without_links;
-use haptic_editions::BUNDLED_LIBRARIES;
+use haptic_config::BUNDLED_LIBRARIES;
 use haptic_plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader};
 use route_options::Key;
 use serde::{Deserialize, Serialize};
