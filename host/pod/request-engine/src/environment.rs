@@ -53,8 +53,6 @@ pub trait Environment {
     /// where Ingresses still serve some paths and a Gateway serves the rest.
     fn is_moved_path(&mut self) -> Result<bool, Interrupt>;
 
-    fn has_trailers(&mut self) -> Result<bool, Interrupt>;
-
     /// Counts the request under a key until it ends, and returns the number of requests that have the key.
     fn count_connection(&mut self, key: &str) -> Result<u64, Interrupt>;
 

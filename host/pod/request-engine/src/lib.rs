@@ -68,7 +68,6 @@ pub struct Engine {
 }
 
 #[derive(Clone, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct EngineSettings {
     /// The limit for a rewritten path and query.
     pub max_target_bytes: usize,
@@ -80,8 +79,6 @@ pub struct EngineSettings {
     pub has_trusted_proxies: bool,
     /// Whether nginx's routes pass on the `X-Forwarded-Host` of a trusted proxy.
     pub relays_forwarded_host: bool,
-    /// Whether the proxy passes request trailers to backends.
-    pub forwards_trailers: bool,
     pub stages: StageSettings,
 }
 

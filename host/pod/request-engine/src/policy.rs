@@ -153,7 +153,6 @@ impl<'a> PolicyEvaluation<'a> {
         self.await_large_body()?;
         self.withhold_sessions();
         self.read_credentials()?;
-        self.reject_trailers()?;
         self.start_nginx_defaults();
         self.decide_on_original_path()?;
         self.pass_outer_levels()?;

@@ -17,7 +17,7 @@ pub struct RouteQuery<'a> {
     pub headers: Headers<'a>,
     /// The host name in lower case, without a port.
     pub host: &'a [u8],
-    /// The path under which the Ingresses' maps are searched. See [`crate::Engine::routing_path`].
+    /// The path under which the Ingresses' maps are searched. See `Engine::routing_path`.
     pub path: &'a [u8],
     /// `None` on the ports of the Ingresses.
     pub listener: Option<Listener<'a>>,
@@ -28,8 +28,6 @@ pub struct RouteQuery<'a> {
 #[derive(Clone, Copy)]
 pub struct Listener<'a> {
     pub socket: &'a str,
-    /// The listener's name, if the caller knows it.
-    pub name: Option<&'a str>,
     /// The SNI name, if the connection may serve only the listener of that name.
     pub server_name: Option<&'a [u8]>,
 }

@@ -102,7 +102,7 @@ impl Engine {
 
     /// Returns the path for the maps of the Ingresses. A backend may decode `/public/..%2Fadmin`, so on a host with
     /// access control that path gets the route of `/admin`. Raw bytes above 127 get the route of their escapes.
-    pub fn routing_path(
+    pub(crate) fn routing_path(
         &self,
         environment: &mut dyn Environment,
         host: &[u8],
@@ -115,7 +115,10 @@ impl Engine {
     }
 
     /// Returns the shared Gateway whose wildcard route owns a host, or `-` if the Ingresses own it.
-    pub fn find_wildcard_owner(environment: &mut dyn Environment, host: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
+    pub(crate) fn find_wildcard_owner(
+        environment: &mut dyn Environment,
+        host: &[u8],
+    ) -> Result<Option<Rc<str>>, Interrupt> {
         parent_domains(host)
             .find_map(|domain| environment.lookup(MapName::SharedDomains, domain).transpose())
             .transpose()

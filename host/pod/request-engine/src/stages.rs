@@ -259,7 +259,7 @@ impl StageRun<'_, '_> {
         Ok(())
     }
 
-    /// Removes a request to upgrade to h2c. HAProxy never accepts one, but 3.0 leaves its headers in place, and a hop
+    /// Removes a request to upgrade to h2c. HAProxy never accepts one, but may leave its headers in place, and a hop
     /// would treat them as an upgrade.
     fn remove_h2c_upgrade(&mut self) {
         let offers_h2c = self.request.headers.values("upgrade").any(|value| value.eq_ignore_ascii_case(b"h2c"));

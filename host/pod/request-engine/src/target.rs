@@ -10,8 +10,6 @@ pub(crate) struct ParsedTarget {
     pub(crate) levels: Vec<PolicyLevel>,
     /// The number of outer objects at the start of `levels`.
     pub(crate) outer_count: usize,
-    /// Whether a backend may get an identity in a header.
-    pub(crate) sets_identity: bool,
 }
 
 /// The policy, filters and checks of one object, such as a Gateway or a route.
@@ -77,10 +75,7 @@ impl ParsedTarget {
         levels[check_level].claim_headers = inner_claims;
         levels[check_level].set_checks(inner_checks);
         levels[route].firewalls = take(&mut levels[check_level].firewalls);
-        let sets_identity = model.checks.iter().any(|check| !check.is_firewall())
-            || levels.iter().any(PolicyLevel::sets_identity)
-            || ["\"auth_set\":", "remote_user"].iter().any(|word| parameters.contains(word));
-        Some(Self { model, levels, outer_count, sets_identity })
+        Some(Self { model, levels, outer_count })
     }
 
     pub(crate) fn route(&self) -> &PolicyLevel {
@@ -120,12 +115,5 @@ impl PolicyLevel {
 
     pub(crate) fn has_blocks(&self) -> bool {
         self.server.is_some() || self.location.is_some()
-    }
-
-    fn sets_identity(&self) -> bool {
-        let Policy { api_key, auth, certificate, .. } = &self.policy;
-        api_key.iter().any(|key| key.consumer.is_some())
-            || auth.iter().any(|auth| auth.copy.is_some())
-            || certificate.is_some()
     }
 }

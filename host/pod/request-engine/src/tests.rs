@@ -10,7 +10,7 @@ mod texts;
 
 use std::{collections::VecDeque, rc::Rc};
 
-use route_model::{Route, TableFormat, Target};
+use route_model::{Route, Target};
 use serde_json::Value;
 
 use crate::{
@@ -32,6 +32,7 @@ struct TestEnvironment {
     connections: Vec<String>,
     listener: Option<&'static str>,
     is_moved_path: bool,
+    hides_sessions: bool,
     draw: u64,
     /// The default is 10.0.0.1.
     client: Option<std::net::IpAddr>,
@@ -48,7 +49,6 @@ fn settings() -> EngineSettings {
         restores_nginx_paths: true,
         has_trusted_proxies: false,
         relays_forwarded_host: true,
-        forwards_trailers: false,
         stages: StageSettings::default(),
     }
 }
@@ -64,7 +64,7 @@ impl TestEnvironment {
 
     /// Adds a route's entries. Candidates of one line keep the order of the calls.
     fn declare(&mut self, route: Value) {
-        let route = Route { format: TableFormat::Fragments, ..serde_json::from_value(route).unwrap() };
+        let route: Route = serde_json::from_value(route).unwrap();
         let all = route.entries(&route.matching.lookup()).unwrap();
         let plain = all
             .entries
@@ -118,7 +118,8 @@ impl TestEnvironment {
             id: b"1",
             client_timeout_ms: 1000,
         };
-        engine().decide(self, &request)
+        let stages = StageSettings { hides_sessions: self.hides_sessions, ..StageSettings::default() };
+        Engine::new(EngineSettings { stages, ..settings() }).decide(self, &request)
     }
 }
 
@@ -157,10 +158,6 @@ impl Environment for TestEnvironment {
 
     fn is_moved_path(&mut self) -> Result<bool, Interrupt> {
         Ok(self.is_moved_path)
-    }
-
-    fn has_trailers(&mut self) -> Result<bool, Interrupt> {
-        Ok(false)
     }
 
     fn count_connection(&mut self, key: &str) -> Result<u64, Interrupt> {

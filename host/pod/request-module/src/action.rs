@@ -12,7 +12,7 @@ use crate::{
     host::{EngineHost, read_service_result},
     result,
     session::{EngineSession, ServiceResult, Wait},
-    subrequest, upload,
+    stages, subrequest, upload,
 };
 
 /// A body that takes longer is streamed, or not mirrored.
@@ -23,13 +23,6 @@ const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
 const NEARLY_FULL_BYTES: (usize, usize) = (3 * 1024, 17 * 1024);
 /// The level of `set_loglevel` that logs nothing.
 const SILENT: i32 = -1;
-
-/// The functions that read a request and publish its decision for one version of the interface to HAProxy's rules.
-pub(crate) struct Interface {
-    pub(crate) start: fn(&WorkerThread, &Txn) -> Result<EngineSession>,
-    /// Runs the engine once, and [publishes](publish) the decision. Returns `None` if the engine must wait.
-    pub(crate) run: fn(&mut EngineHost<'_>, &Txn) -> Result<Option<Decision>>,
-}
 
 /// The state of a request after the engine's decision: the response edits, the reply, body buffering and mirrors.
 pub(crate) struct DecidedRequest {
@@ -42,23 +35,18 @@ pub(crate) struct DecidedRequest {
 }
 
 /// Runs the engine until it has a decision or needs a wait. `result` is that of the previous wait.
-pub(crate) fn step(
-    lua: &Lua,
-    worker: &WorkerThread,
-    interface: &Interface,
-    (txn, is_resumed, result): (Txn, bool, Value),
-) -> Result<Wait> {
+pub(crate) fn step(lua: &Lua, worker: &WorkerThread, (txn, is_resumed, result): (Txn, bool, Value)) -> Result<Wait> {
     let is_known = is_resumed || !txn.take("txn.waits")?.is_empty();
     let mut session = if is_known {
         EngineSession::from_transaction(&txn)?
     } else {
-        (interface.start)(worker, &txn)?.attach(lua, &txn)?
+        stages::start(worker, &txn)?.attach(lua, &txn)?
     };
     if is_resumed && session.decided.is_none() {
         txn.unset("txn.decision")?;
         txn.unset("txn.hop_state")?;
     }
-    let wait = advance(lua, worker, interface, &txn, &mut session, &result)?;
+    let wait = advance(lua, worker, &txn, &mut session, &result)?;
     if session.decided.is_some() {
         return Ok(wait);
     }
@@ -74,14 +62,7 @@ pub(crate) fn step(
     Ok(wait)
 }
 
-fn advance(
-    lua: &Lua,
-    worker: &WorkerThread,
-    interface: &Interface,
-    txn: &Txn,
-    session: &mut EngineSession,
-    result: &Value,
-) -> Result<Wait> {
+fn advance(lua: &Lua, worker: &WorkerThread, txn: &Txn, session: &mut EngineSession, result: &Value) -> Result<Wait> {
     if let Some(sleep) = session.remaining_sleep(worker) {
         return Ok(sleep);
     }
@@ -92,7 +73,7 @@ fn advance(
             return Ok(Wait::Sleep(TICK));
         }
         let mut host = EngineHost::new(lua, worker, Some(txn), session);
-        let Some(decision) = (interface.run)(&mut host, txn)? else { return Ok(host.wait) };
+        let Some(decision) = stages::run(&mut host, txn)? else { return Ok(host.wait) };
         decision.error.inspect(|error| worker.warn(error));
         if decision.is_silent {
             txn.0.call_method::<()>("set_loglevel", SILENT)?;

@@ -22,12 +22,6 @@ pub(crate) fn field_block<'a>(fields: impl Iterator<Item = (&'a [u8], &'a [u8])>
     block
 }
 
-pub(crate) fn name_block(names: &[Vec<u8>]) -> Vec<u8> {
-    let mut block = Vec::new();
-    append_names(&mut block, names);
-    block
-}
-
 pub(crate) fn append_fields<'a>(block: &mut Vec<u8>, fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
     for (name, value) in fields {
         append_block(block, name);

@@ -1,4 +1,4 @@
-//! The parts of a decision that the rules of every interface read from variables.
+//! The parts of a decision that the rules read from variables.
 
 use std::borrow::Cow;
 

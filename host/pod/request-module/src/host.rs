@@ -24,7 +24,6 @@ use sha2::{Digest as _, Sha256};
 use crate::{
     Txn, WorkerThread,
     blocks::field_block,
-    budget::TICK,
     checks,
     session::{AwaitedService, EngineSession, ServiceResult, SleepReason, Wait},
     subrequest, upload,
@@ -38,8 +37,6 @@ const SLOW_SEARCH: Duration = Duration::from_micros(250);
 const MAX_GROUPS: usize = 10;
 /// An estimate of the size of a compiled pattern, for each byte of its text and besides that.
 const PATTERN_BYTES: (usize, usize) = (32, 2048);
-/// HAProxy 3.0 decodes the trailers of HTTP/2 only after it has passed on the body.
-const MAX_TRAILER_PAUSES: u8 = 3;
 
 /// All threads share the limits.
 static RATES: LazyLock<(Instant, Mutex<RateLimiter>)> = LazyLock::new(|| (Instant::now(), Mutex::default()));
@@ -263,21 +260,6 @@ impl Environment for EngineHost<'_> {
         self.call(|txn| Ok(!txn.text("req.moved")?.is_empty()))
     }
 
-    fn has_trailers(&mut self) -> Result<bool, Interrupt> {
-        let ServiceResult::Trailers(has_any) = self.service_result(|host| {
-            let may_follow = host.call(|txn| Ok(!txn.is_complete()? && txn.fetch("fc_http_major", ())? != b"1"))?;
-            if may_follow && host.session.trailer_pauses < MAX_TRAILER_PAUSES {
-                host.session.trailer_pauses += 1;
-                return Err(host.pause(Wait::Sleep(TICK), None));
-            }
-            host.call(read_has_trailers).map(ServiceResult::Trailers)
-        })?
-        else {
-            return Err(OUT_OF_ORDER);
-        };
-        Ok(has_any)
-    }
-
     fn count_connection(&mut self, key: &str) -> Result<u64, Interrupt> {
         let prepare =
             |txn: &Txn| txn.set_text("txn.connection_key", &Sha256::digest(key)[..20]).map(|()| "connections");
@@ -362,14 +344,4 @@ pub(crate) fn read_tls_session(txn: &Txn) -> mlua::Result<TlsSession> {
         verified_cas: if is_verified { Some([ca("sess.client_ca")?, ca("sess.wildcard_ca")?]) } else { None },
         is_verified_by_listener: txn.get::<i64>("sess.gateway_client")?.is_some(),
     })
-}
-
-/// A chunked body ends with the marker of trailers even if it has none.
-fn read_has_trailers(txn: &Txn) -> mlua::Result<bool> {
-    let is = |position: String, kind: &str| {
-        mlua::Result::Ok(txn.fetch("internal_htx_blk_type", position)? == kind.as_bytes())
-    };
-    let last = txn.sample::<i64>("internal_htx_nbblks", ())?.unwrap_or(0) - 1;
-    Ok(is("tail".to_owned(), "HTX_BLK_EOT")?
-        && (!is(last.to_string(), "HTX_BLK_EOT")? || is((last - 1).to_string(), "HTX_BLK_TLR")?))
 }

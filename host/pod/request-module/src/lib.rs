@@ -15,7 +15,6 @@ mod facts;
 mod host;
 mod lines;
 mod maps;
-mod older;
 mod passwords;
 mod random;
 mod respond;
@@ -77,16 +76,11 @@ struct ModuleSettings {
     has_trusted_proxies: bool,
     relays_forwarded_host: bool,
     has_credentials: bool,
+    /// Whether the rules are for an HAProxy that passes request trailers to backends. The module rejects such rules.
     forwards_trailers: bool,
     /// Whether the rules can apply header edits, with `add-headers-bin` and `del-headers-bin`.
     has_header_blocks: bool,
-    #[serde(default)]
     stages: StageSettings,
-    /// Interface 2 has these two in place of `stages`.
-    #[serde(default)]
-    normalizes_paths: bool,
-    #[serde(default)]
-    admits_raw_urls: bool,
 }
 
 /// An interface is a version of what the module and the libraries exchange: the functions, the facts and the variables.
@@ -94,40 +88,31 @@ struct ModuleSettings {
 fn haptic_engine(lua: &Lua) -> mlua::Result<Table> {
     let module = lua.create_table()?;
     module.set("start_interface_3", lua.create_function(start)?)?;
-    // The scripts of earlier releases require exactly these values.
-    module.set("start", lua.create_function(older::start)?)?;
-    module.set("interface", 1)?;
-    module.set("newest_interface", 2)?;
     Ok(module)
 }
 
 /// Loads the maps, and returns the functions for one thread.
 fn start(lua: &Lua, (settings, max_headers): (String, usize)) -> mlua::Result<Table> {
-    let (worker, functions) = start_worker(lua, &settings, max_headers, &[])?;
-    functions.set("convert", bind(lua, &worker, stages::convert)?)?;
-    functions.set("decide", bind(lua, &worker, stages::step)?)?;
-    functions.set("route_connection", bind(lua, &worker, connections::step)?)?;
-    Ok(functions)
-}
+    let settings: ModuleSettings = serde_json::from_str(&settings).into_lua_err()?;
+    if settings.forwards_trailers {
+        return Err(mlua::Error::runtime(
+            "these rules are for HAProxy 3.0, on which a client can forge an identity in a trailer; \
+             use HAProxy 3.2 or newer in every pod",
+        ));
+    }
 
-/// Returns a thread's state, and the functions that every interface has.
-fn start_worker(
-    lua: &Lua,
-    settings: &str,
-    max_headers: usize,
-    missing_maps: &[MapName],
-) -> mlua::Result<(Rc<WorkerThread>, Table)> {
-    let settings = serde_json::from_str(settings).into_lua_err()?;
-    let worker = Rc::new(WorkerThread::new(lua, settings, max_headers, missing_maps)?);
+    let worker = Rc::new(WorkerThread::new(lua, settings, max_headers)?);
     let mut sockets = backend_sockets::Scan::default();
-    let functions = lua.create_table_from([
+    lua.create_table_from([
+        ("convert", bind(lua, &worker, stages::convert)?),
+        ("decide", bind(lua, &worker, action::step)?),
+        ("route_connection", bind(lua, &worker, connections::step)?),
         ("scan_sockets", lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?),
         ("resume_upload", bind(lua, &worker, upload::resume)?),
         ("review_response", bind(lua, &worker, respond::review_response)?),
         ("replace_error", bind(lua, &worker, respond::replace_error)?),
         ("edit_response", bind(lua, &worker, respond::edit_response)?),
-    ])?;
-    Ok((worker, functions))
+    ])
 }
 
 fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
@@ -140,10 +125,8 @@ fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
 }
 
 impl WorkerThread {
-    fn new(lua: &Lua, settings: ModuleSettings, max_headers: usize, missing_maps: &[MapName]) -> mlua::Result<Self> {
-        let exists = |name: &MapName| {
-            !missing_maps.contains(name) && (*name != MapName::Credentials || settings.has_credentials)
-        };
+    fn new(lua: &Lua, settings: ModuleSettings, max_headers: usize) -> mlua::Result<Self> {
+        let exists = |name: &MapName| *name != MapName::Credentials || settings.has_credentials;
         Ok(Self {
             engine: Engine::new(EngineSettings {
                 max_target_bytes: settings.max_header_bytes,
@@ -151,7 +134,6 @@ impl WorkerThread {
                 restores_nginx_paths: settings.restores_nginx_paths,
                 has_trusted_proxies: settings.has_trusted_proxies,
                 relays_forwarded_host: settings.relays_forwarded_host,
-                forwards_trailers: settings.forwards_trailers,
                 stages: settings.stages.clone(),
             }),
             maps: Maps::load(lua, MapName::ALL.into_iter().filter(exists))?,

@@ -31,8 +31,6 @@ pub(crate) struct EngineSession {
     pub(crate) meter: WorkMeter,
     pub(crate) password_deadline: Option<Instant>,
     pub(crate) sleep_reason: Option<SleepReason>,
-    /// The number of times that the request has paused for its trailers.
-    pub(crate) trailer_pauses: u8,
     /// The service whose result the request is waiting for.
     pub(crate) awaited: Option<AwaitedService>,
     pub(crate) decided: Option<DecidedRequest>,
@@ -40,7 +38,6 @@ pub(crate) struct EngineSession {
 
 #[derive(Clone)]
 pub(crate) enum ServiceResult {
-    Trailers(bool),
     Connections(u64),
     Rate(bool),
     Password(PasswordVerdict),
@@ -104,7 +101,6 @@ impl EngineSession {
             meter: WorkMeter::new(),
             password_deadline: None,
             sleep_reason: None,
-            trailer_pauses: 0,
             awaited: None,
             decided: None,
         }

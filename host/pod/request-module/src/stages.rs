@@ -3,17 +3,16 @@
 use std::rc::Rc;
 
 use fastrand::Rng;
-use mlua::{Lua, LuaString, Result, Value};
+use mlua::{Lua, LuaString, Result};
 use request_engine::{Action, Decision, HeaderEdits, Interrupt, RouteNeeds, Stage, Variables};
 
 use crate::{
-    Txn, WorkerThread,
-    action::{self, Interface},
+    Txn, WorkerThread, action,
     facts::{self, EngineCall},
     host::EngineHost,
     lines::incomplete,
     result::{self, EncodedEdits},
-    session::{EngineSession, Wait},
+    session::EngineSession,
     txn::Message,
 };
 
@@ -43,18 +42,16 @@ fn try_convert(lua: &Lua, worker: &WorkerThread, facts: &[u8], seed: u64) -> Opt
     Some(result)
 }
 
-pub(crate) fn step(lua: &Lua, worker: &WorkerThread, arguments: (Txn, bool, Value)) -> Result<Wait> {
-    action::step(lua, worker, &Interface { start, run }, arguments)
-}
-
-fn start(worker: &WorkerThread, txn: &Txn) -> Result<EngineSession> {
+/// Reads the facts of a request whose converter had no result.
+pub(crate) fn start(worker: &WorkerThread, txn: &Txn) -> Result<EngineSession> {
     let seed = result::read_seed(&txn.text("txn.decision")?).unwrap_or_else(|| worker.random.next());
     // The converter has written no edits, or these are the ones of an earlier call.
     txn.unset("txn.edits")?;
     Ok(EngineSession { seed, ..EngineSession::new(facts::fetch(txn)?) })
 }
 
-fn run(host: &mut EngineHost<'_>, txn: &Txn) -> Result<Option<Decision>> {
+/// Runs the engine once, and [publishes](action::publish) the decision. Returns `None` if the engine must wait.
+pub(crate) fn run(host: &mut EngineHost<'_>, txn: &Txn) -> Result<Option<Decision>> {
     let text = Rc::clone(&host.session.facts);
     let mut call = facts::read(&text).ok_or_else(incomplete)?;
     let mut reply = None;

@@ -72,7 +72,7 @@ pub(crate) fn mirror(lua: &Lua, worker: &WorkerThread, txn: &Txn, request: &Subr
 
 fn client_argument(lua: &Lua, worker: &WorkerThread, request: &Subrequest, internal: (&str, String)) -> Result<Table> {
     let count = request.headers.len() + 2;
-    // HAProxy 3.0 copies them into an array of this size without a check.
+    // HAProxy copies them into an array of this size, and not every version checks their number.
     if count >= worker.max_headers {
         return Err(mlua::Error::runtime(format!("a subrequest has {count} headers, which exceeds tune.http.maxhdr")));
     }

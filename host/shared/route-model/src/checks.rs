@@ -26,7 +26,7 @@ pub struct Check {
     pub name: String,
     #[serde(default, skip_serializing_if = "is_default")]
     pub reads_body: bool,
-    /// The number of body bytes that it reads. The previous edition does not set this field.
+    /// The number of body bytes that it reads.
     #[serde(default, skip_serializing_if = "is_default")]
     pub body_bytes: u64,
     /// Whether it accepts a body longer than `body_bytes`, and then reads only its start.

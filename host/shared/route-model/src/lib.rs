@@ -37,5 +37,5 @@ pub use prefixes::can_match_path;
 #[doc(hidden)]
 pub use regex_lite::Regex;
 pub use restrictions::{Restrictions, Winner};
-pub use route::{Candidate, MapEntry, Route, RouteEntries, TableFormat};
+pub use route::{Candidate, MapEntry, Route, RouteEntries};
 pub use target::{CLOSED_BACKEND, MOVED_BACKEND, StoredSettings, Target};

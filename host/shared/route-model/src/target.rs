@@ -151,8 +151,6 @@ impl Target {
                 ("policy", json) => target.policy = serde_json::from_str(&text::decode(json)?).ok()?,
                 ("levels", json) => target.levels = serde_json::from_str(&text::decode(json)?).ok()?,
                 ("guard", "1") => target.guard = true,
-                // During a rollback, a worker gets the values of release 0.3.0. These only repeat other parameters.
-                ("native" | "claims", _) => {}
                 (name, value) if name.starts_with("check") || name == Check::FIREWALL => {
                     target.set_check_parameter(name, value)?;
                 }

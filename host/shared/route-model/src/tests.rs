@@ -5,22 +5,18 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::{
-    Check, Fragments, Headers, Match, PathType, Restrictions, Route, RouteEntries, TableFormat, Target, Winner,
-    can_match_path, pattern, prefixes, text,
+    Check, Fragments, Headers, Match, PathType, Restrictions, Route, RouteEntries, Target, Winner, can_match_path,
+    pattern, prefixes, text,
 };
 
 const VECTORS: &str = include_str!("policies.txt");
 
 fn entries(fields: Value) -> Result<RouteEntries, String> {
-    entries_in(TableFormat::Fragments, fields)
-}
-
-fn entries_in(format: TableFormat, fields: Value) -> Result<RouteEntries, String> {
     let mut route = json!({ "name": "shop/web", "hosts": ["a.test"], "targets": [{ "backend": "web" }] });
     route.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     let route: Route = serde_json::from_value(route).map_err(|error| error.to_string())?;
     let lookup = route.matching.lookup().normalized();
-    Route { format, ..route }.entries(&lookup)
+    route.entries(&lookup)
 }
 
 #[test]
@@ -69,8 +65,7 @@ fn a_listener_route_has_its_tests_weights_and_prefix_length() {
         "targets": [{ "backend": "a", "weight": 9, "filters": { "prefix": "/" } }, { "backend": "b" }],
     });
     let expected = "?5&header:x-a:equals:b%20c>9*a|shop/web|cut=4!1*b|shop/web";
-    assert_eq!(entries(route.clone()).unwrap().candidates[0].value, expected);
-    assert_eq!(entries_in(TableFormat::Inline, route).unwrap().value, expected);
+    assert_eq!(entries(route).unwrap().candidates[0].value, expected);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use route_model::ApiKey;
 
 use super::{PolicyEvaluation, PolicyResult};
 use crate::{
-    Field, Reply, Subresponse,
+    Field, Subresponse,
     headers::{is_hop_header, is_same_name},
 };
 
@@ -205,21 +205,6 @@ impl<'a> PolicyEvaluation<'a> {
         let response = self.identity.default_response.clone();
         response.iter().try_for_each(|response| self.copy_headers(names, response))?;
         self.identity.reserve_copied(names, response);
-        Ok(())
-    }
-
-    /// Rejects trailers on a route that passes an identity, because some backends merge trailers into the headers. Only
-    /// trailers that have arrived or are announced can be detected.
-    pub(super) fn reject_trailers(&mut self) -> PolicyResult {
-        let body = self.request.body;
-        let may_have_any =
-            !body.is_complete || self.headers.has("transfer-encoding") || !self.request.version.starts_with('1');
-        if self.engine.settings.forwards_trailers
-            && self.target.sets_identity
-            && (self.headers.has("trailer") || may_have_any && self.environment.has_trailers()?)
-        {
-            return Err(Reply::error_page(400).into());
-        }
         Ok(())
     }
 }

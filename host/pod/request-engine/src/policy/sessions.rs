@@ -9,8 +9,6 @@ use route_model::Check;
 use super::PolicyEvaluation;
 use crate::{Field, Headers, response::ResponseEdit};
 
-/// The rules for older interfaces set this header in place of [`crate::StageSettings::hides_sessions`].
-const HIDE_SESSIONS: &str = "x-haptic-hide-sessions";
 /// The header in which a login gets the cookies. The login removes it, so that no later check reads it.
 const SESSIONS: &str = "x-haptic-sessions";
 /// The length of the ID in the names of a login's cookies.
@@ -27,9 +25,7 @@ pub(super) struct SessionCookies {
 impl PolicyEvaluation<'_> {
     /// Removes the cookies of all logins, before a step can copy them or send them anywhere.
     pub(super) fn withhold_sessions(&mut self) {
-        let hides_all = self.engine.settings.stages.hides_sessions || self.headers.has(HIDE_SESSIONS);
-        if hides_all || self.target.model.checks.iter().any(Check::is_login) {
-            self.headers.remove(HIDE_SESSIONS);
+        if self.engine.settings.stages.hides_sessions || self.target.model.checks.iter().any(Check::is_login) {
             self.sessions.received = take_cookies(&mut self.headers);
         }
     }

@@ -49,23 +49,19 @@ enum CandidateFilter {
 impl Router<'_> {
     pub(super) fn find_on_listener(
         &mut self,
-        Listener { socket, name, server_name }: Listener<'_>,
+        Listener { socket, server_name }: Listener<'_>,
         path: &[u8],
         found: Option<&str>,
     ) -> Result<FoundRoute, Interrupt> {
-        let listener = match name {
-            Some(name) => name.into(),
-            None => self.find_listener(socket, self.host)?,
-        };
+        let listener = self.find_listener(socket, self.host)?;
         // A connection belongs to the listener of its SNI name, and may not reach another one through the Host header.
         let other_name = server_name.filter(|name| *name != self.host && *listener != *NO_LISTENER);
         let is_misdirected = other_name.map(|name| self.find_listener(socket, name)).transpose()?;
-        let target =
-            match found.filter(|found| !found.starts_with('?') && (name.is_some() || *found != DEFAULT_BACKEND)) {
-                _ if is_misdirected.is_some_and(|other| other != listener) => MISDIRECTED_BACKEND.into(),
-                Some(found) => found.into(),
-                None => self.search_tables(&listener, path, None)?.unwrap_or(DEFAULT_BACKEND.into()),
-            };
+        let target = match found.filter(|found| !found.starts_with('?') && *found != DEFAULT_BACKEND) {
+            _ if is_misdirected.is_some_and(|other| other != listener) => MISDIRECTED_BACKEND.into(),
+            Some(found) => found.into(),
+            None => self.search_tables(&listener, path, None)?.unwrap_or(DEFAULT_BACKEND.into()),
+        };
         Ok(FoundRoute { target: Some(target), listener: Some(listener), pattern: None })
     }
 

@@ -33,7 +33,7 @@ impl Engine {
             headers: Headers::default(),
             host: server_name,
             path: b"/",
-            listener: Some(Listener { socket, name: None, server_name: None }),
+            listener: Some(Listener { socket, server_name: None }),
             found: None,
         };
         let mut found = self.find_route(environment, &query)?;
@@ -176,7 +176,7 @@ impl StageRun<'_, '_> {
             headers: request.headers.borrowed(),
             host: &host,
             path: &request.variables.path,
-            listener: Some(Listener { socket, name: None, server_name }),
+            listener: Some(Listener { socket, server_name }),
             found: None,
         };
         let found = self.engine.find_route(self.environment, &query)?;

@@ -30,7 +30,7 @@ fn find(
         headers: Headers::parse(headers.as_bytes()),
         host: host.as_bytes(),
         path: target.split('?').next().unwrap().as_bytes(),
-        listener: socket.map(|socket| Listener { socket, name: None, server_name: Some(b"shop.test") }),
+        listener: socket.map(|socket| Listener { socket, server_name: Some(b"shop.test") }),
         found: None,
     };
     let found = engine().find_route(world, &query)?.target.unwrap_or_default();

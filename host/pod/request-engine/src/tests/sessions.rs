@@ -17,8 +17,8 @@ fn admission(response: Vec<Field>) -> CheckResult {
     CheckResult::Continue { request, response, target: TargetEdit::default() }
 }
 
-fn request_edits(world: &mut TestEnvironment, target: &Target, headers: &str) -> HeaderEdits {
-    let request = format!("GET /\ncookie: cart=7; {OWN}\ncookie: {OTHER};haptic-theme=dark\n{headers}");
+fn request_edits(world: &mut TestEnvironment, target: &Target) -> HeaderEdits {
+    let request = format!("GET /\ncookie: cart=7; {OWN}\ncookie: {OTHER};haptic-theme=dark\n");
     match world.decide(target, &request).unwrap().action {
         Action::Forward(forward) => forward.headers,
         _ => panic!("the request was not forwarded"),
@@ -31,7 +31,7 @@ fn each_login_gets_all_sessions_and_the_backend_none() {
     target.enclose(&[OuterPolicy { checks: login("b"), ..OuterPolicy::default() }]);
     let results = [admission(Vec::new()), admission(Vec::new())];
     let mut world = TestEnvironment { check_results: results.into(), ..TestEnvironment::default() };
-    assert_eq!(request_edits(&mut world, &target, "").added, [field("cookie", "cart=7; haptic-theme=dark")]);
+    assert_eq!(request_edits(&mut world, &target).added, [field("cookie", "cart=7; haptic-theme=dark")]);
     let sessions = field("x-haptic-sessions", &format!("{OWN}; {OTHER}"));
     assert!(world.check_headers.len() == 2 && world.check_headers.iter().all(|headers| headers.contains(&sessions)));
 }
@@ -40,10 +40,12 @@ fn each_login_gets_all_sessions_and_the_backend_none() {
 fn a_route_without_a_login_loses_sessions_only_with_a_cookie_domain() {
     let world = &mut TestEnvironment::default();
     let target = Target::new("web");
-    assert!(request_edits(world, &target, "").is_empty());
-    let edits = request_edits(world, &target, "x-haptic-hide-sessions: 1");
+    assert!(request_edits(world, &target).is_empty());
+
+    world.hides_sessions = true;
+    let edits = request_edits(world, &target);
     assert_eq!(edits.added, [field("cookie", "cart=7; haptic-theme=dark")]);
-    assert_eq!(edits.removed, [&b"cookie"[..], b"x-haptic-hide-sessions"]);
+    assert_eq!(edits.removed, [&b"cookie"[..]]);
 }
 
 #[test]
