@@ -41,7 +41,7 @@ const DEFAULT: &str = "info";
 /// consequences, so this target is off unless the filter names it.
 const KUBE_CLIENT_TARGET: &str = "kube_client";
 
-/// Names that released filters may use, and the crates that each selects.
+/// The crates whose names also select the crates that they consist of.
 const TARGET_GROUPS: &[(&str, &[&str])] = &[
     (
         "haptic_controller",
@@ -57,10 +57,6 @@ const TARGET_GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     ("haptic_pipeline", &["haptic_pipeline", "haptic_admission", "haptic_plugin_loader"]),
-    ("haptic_conformance", &["haptic_plugin_testing", "haptic_protocol_v1"]),
-    ("haptic_modules", &["haptic_plugin_fetch"]),
-    ("haptic_plugins", &["haptic_plugin_host"]),
-    ("haptic_wire", &["haptic_agent_api"]),
 ];
 
 /// The queues for standard output and error, once [`never_block`] has been called.
@@ -195,7 +191,7 @@ mod tests {
                  haptic_admin=debug,haptic_certificates=debug,haptic_admission=debug,\
                  haptic_plugin_loader=debug,kube_client=off",
             ),
-            ("haptic_plugins::call=debug", "haptic_plugin_host::call=debug,kube_client=off"),
+            ("haptic_plugin_host::call=debug", "haptic_plugin_host::call=debug,kube_client=off"),
             ("info,kube_client=debug", "info,kube_client=debug"),
         ] {
             assert_eq!(directives(requested), filter);
