@@ -11,10 +11,6 @@ use haptic_request_api::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
 
 use crate::agent::{Agent, AgentError, ApplyResponse};
 
-/// The error for a pod whose agent lacks [`haptic_agent_api::FEATURE_REQUEST_HOST`].
-pub const AGENT_TOO_OLD: &str = "its agent is too old to run request plugins, jwt, oidc or shared rate limits, so it \
-     keeps its last configuration; update the haptic image of the HAProxy pods";
-
 /// Maximum number of times that an agent may request modules for one apply.
 const MAX_UPLOAD_ROUNDS: usize = 3;
 /// A larger data file would leave no room for the modules in the retained configuration.

@@ -3,10 +3,7 @@
 use std::sync::Arc;
 
 use haptic_model::MinorVersion;
-use haptic_stages::{
-    engine::EngineFailure,
-    pod::{Endpoint, Pod},
-};
+use haptic_stages::pod::{Endpoint, Pod};
 use tokio::sync::watch;
 
 /// A handle to discovery's results. Cheap to clone, and still readable after discovery has stopped.
@@ -16,8 +13,6 @@ pub struct Fleet {
     pub rejected: watch::Receiver<Arc<[RejectedPod]>>,
     /// The agents of the pods that are being deleted.
     pub terminating: watch::Receiver<Vec<Endpoint>>,
-    /// Those of `pods` that cannot load the request engine or its newest interface, and why.
-    pub without_engine: watch::Receiver<Option<EngineFailure>>,
     pub seen_epoch: watch::Receiver<u64>,
     pub synced: watch::Receiver<bool>,
     pub wanted: watch::Sender<u64>,

@@ -102,11 +102,10 @@ fn run_check(binary: &HaproxyBinary) -> anyhow::Result<ConfigCheckVerdict> {
 fn check_engine(binary: &HaproxyBinary, report: &mut Report) {
     let failure = offline::checker(&binary.path).and_then(|checker| Ok(engine_probe::check_failure(&checker)?));
     match failure.unwrap_or_else(|error| Some(format!("{error:#}"))) {
-        None => report
-            .ok("request engine", format!("HAProxy loads the module, with interface {}", engine::NEWEST_INTERFACE)),
-        Some(reason) => report.warn(
+        None => report.ok("request engine", format!("HAProxy loads the module, with interface {}", engine::INTERFACE)),
+        Some(reason) => report.fail(
             "request engine",
-            format!("HAProxy cannot load the module, so annotations and Gateway API use edition v2: {reason}"),
+            format!("HAProxy cannot load the module, which annotations and Gateway API need: {reason}"),
             "use an HAProxy that exports Lua 5.4 and runs with a glibc at least as new as haptic's, and mount /proc",
         ),
     }

@@ -24,9 +24,8 @@ use std::{
 };
 
 use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, ENGINE_INTERFACE_FEATURES, FEATURE_CHUNKS,
-    FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_MAP_RETAIN,
-    FEATURE_REQUEST_HOST, FailedCheck, HaproxyState, Inventory, RequestEngine, Serving, WorkerIdentity,
+    API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, FailedCheck, HaproxyState, Inventory,
+    RequestEngine, Serving, WorkerIdentity,
 };
 use haptic_haproxy::{
     engine_probe::InstalledEngine,
@@ -396,30 +395,18 @@ impl AgentTask {
             worker: identity(running.worker),
         });
         let plan = self.record.applied.filter(|_| with_plan).and_then(|applied| self.stored_plan(applied.plan));
-        let has_interface =
-            |number: u32| self.installed_engine().is_some_and(|engine| engine.interfaces.contains(&number));
-        let interfaces = ENGINE_INTERFACE_FEATURES.into_iter().filter(|(number, _)| has_interface(*number));
+        let request_engine = self.request_engine.as_ref().map(|probed| match probed {
+            Ok(_) => RequestEngine::LOADED,
+            Err(reason) => RequestEngine::Error(reason.clone()),
+        });
+
         AgentState {
             api_version: API_VERSION,
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
-            features: [
-                FEATURE_FILE_PATCH,
-                FEATURE_CRT_LIST_DEL_ENTRY,
-                FEATURE_FILE_DELTA,
-                FEATURE_GUARDS,
-                FEATURE_REQUEST_HOST,
-                FEATURE_CHUNKS,
-                FEATURE_MAP_RETAIN,
-            ]
-            .into_iter()
-            .chain(interfaces.map(|(_, feature)| feature))
-            .map(str::to_owned)
-            .collect(),
+            features: haptic_agent_api::features(request_engine.as_ref()),
             haproxy,
-            request_engine: self.request_engine.as_ref().map(|probed| match probed {
-                Ok(installed) => RequestEngine::Interface(*installed.interfaces.start()),
-                Err(reason) => RequestEngine::Error(reason.clone()),
-            }),
+            haproxy_binary: Some(self.config.haproxy.minor),
+            request_engine,
             token: self.record.token,
             applied_plan: self.record.applied.map(|set| set.plan),
             running_plan: self.running_plan(),

@@ -348,12 +348,8 @@ impl Agent {
         const MARK_LIFETIME: Duration = Duration::from_mins(1);
         let Some(path) = &self.out_of_date_file else { return false };
         let age = path.metadata().and_then(|file| file.modified()).ok().and_then(|time| time.elapsed().ok());
-        match std::fs::read_to_string(path).unwrap_or_default().as_str() {
-            "" => false,
-            // Controllers up to 0.4.0 write this once.
-            "true" => true,
-            _ => age.is_none_or(|age| age < MARK_LIFETIME),
-        }
+        let mark = std::fs::read_to_string(path).unwrap_or_default();
+        !mark.is_empty() && age.is_none_or(|age| age < MARK_LIFETIME)
     }
 
     /// Encodes the metrics in the OpenMetrics text format.

@@ -15,6 +15,7 @@ mod body;
 mod checks;
 #[cfg(feature = "client")]
 mod client;
+mod features;
 mod keys;
 pub mod limits;
 #[cfg(feature = "tls")]
@@ -31,6 +32,7 @@ pub use body::{ApplyBody, MalformedBody};
 pub use checks::{CheckTotals, FailedCheck};
 #[cfg(feature = "client")]
 pub use client::{AgentAddress, AgentClient, ApplyError, ClientError, ClientTimeouts, HandshakeError};
+pub use features::{OutdatedAgent, features};
 pub use keys::{KeyExchange, KeyRing, MAX_KEY_EXCHANGE_BYTES, ProviderKeys};
 pub use traffic::{BackendTraffic, MAX_TRAFFIC_BACKENDS, TrafficRates};
 
@@ -44,28 +46,6 @@ pub const MAX_SET_BYTES: usize = 384 << 20;
 pub const MAX_BODY_BYTES: usize = 512 << 20;
 /// Time after which an agent closes an idle connection. Clients close theirs earlier.
 pub const IDLE_LIMIT: Duration = Duration::from_secs(30);
-/// The feature flag of an agent that can apply a [`FilePatch`] to a file on its disk.
-pub const FEATURE_FILE_PATCH: &str = "file_patch";
-/// The feature flag of an agent that supports [`Op::CrtListDelEntry`].
-pub const FEATURE_CRT_LIST_DEL_ENTRY: &str = "crt_list_del_entry";
-/// The feature flag of an agent that accepts a [`FileDelta`] in place of the complete set.
-pub const FEATURE_FILE_DELTA: &str = "file_delta";
-/// The feature flag of an agent that supports [`Op::Barrier`] and [`ApplyManifest::guards`].
-pub const FEATURE_GUARDS: &str = "guards";
-/// The feature flag of an agent that runs the checks of a file set, and serves `/v1/modules` and `/v1/checks`.
-pub const FEATURE_REQUEST_HOST: &str = "request_host";
-/// The feature flag of an agent that identifies large files by [`haptic_model::Content::digest`], and supports
-/// [`ManifestFile::further_ranges`]. It accepts their SHA-256 as well, which is all that other agents know.
-pub const FEATURE_CHUNKS: &str = "chunks";
-/// The feature flag of an agent that supports [`Op::MapRetain`].
-pub const FEATURE_MAP_RETAIN: &str = "map_retain";
-/// The feature flag of an agent whose probe has found interface 2 in the request engine's module.
-pub const FEATURE_ENGINE_INTERFACE_2: &str = "engine_interface_2";
-/// The same for interface 3.
-pub const FEATURE_ENGINE_INTERFACE_3: &str = "engine_interface_3";
-/// The engine's interfaces after the first, each with its feature flag.
-pub const ENGINE_INTERFACE_FEATURES: [(u32, &str); 2] =
-    [(2, FEATURE_ENGINE_INTERFACE_2), (3, FEATURE_ENGINE_INTERFACE_3)];
 /// Maximum size of a Wasm module, in bytes.
 pub const MAX_MODULE_BYTES: usize = 100 << 20;
 /// Maximum size of the machine code of a module, in bytes.
@@ -128,8 +108,7 @@ pub struct ApplyManifest {
     /// The operations that may run while a reload is pending.
     #[serde(default)]
     pub in_place_ops: Vec<Op>,
-    /// The changes to access control since `expected_plan`, which the agent extends to its old workers. An agent without
-    /// [`FEATURE_GUARDS`] ignores them.
+    /// The changes to access control since `expected_plan`, which the agent extends to its old workers.
     #[serde(default, skip_serializing_if = "GuardChanges::is_empty")]
     pub guards: GuardChanges,
     /// The Wasm modules that the sender can upload. A check fails if its module is neither listed nor on the agent.
@@ -147,9 +126,8 @@ pub struct ApplyManifest {
     pub correlation: Option<String>,
 }
 
-/// The difference from the set of the previous apply. Only for agents with [`FEATURE_FILE_DELTA`]; any other agent
-/// rejects the manifest, because its `files` are empty. An agent that has restarted or rolled back since the previous
-/// apply responds with [`ConflictReason::UnknownBaseline`].
+/// The difference from the set of the previous apply. An agent that has restarted or rolled back since that apply
+/// responds with [`ConflictReason::UnknownBaseline`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileDelta {
     /// The files that are new, or whose content or attributes have changed.
@@ -166,8 +144,6 @@ pub enum ApplyMode {
     Auto,
     /// Write the files and reload.
     Reload,
-    /// Revert to the last known good set, if `plan_id` is applied and has not been loaded by a reload.
-    RevertLkg,
 }
 
 /// One file of the set.
@@ -175,13 +151,13 @@ pub enum ApplyMode {
 pub struct ManifestFile {
     /// Path relative to the agent's base directory. It is also the file's name in the runtime API.
     pub path: FilePath,
-    /// SHA-256 of the content, or see [`FEATURE_CHUNKS`].
+    /// The [`haptic_model::Content::digest`]. For a large file, the agent also accepts the SHA-256.
     pub digest: Digest,
     /// Length in bytes.
     pub size: u64,
     /// The purpose for which HAProxy uses the file.
     pub kind: FileKind,
-    /// Whether the content is secret. Older agents ignore this field.
+    /// Whether the content is secret.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sensitive: bool,
     /// If set, the file's part holds only the difference from the content that the agent has.
@@ -192,9 +168,8 @@ pub struct ManifestFile {
     pub further_ranges: Vec<PatchRange>,
 }
 
-/// A change to a file on the agent's disk: the part replaces `replaced` bytes at `offset`. Only for agents with
-/// [`FEATURE_FILE_PATCH`]. If the agent's file does not match `base`, the agent requests the full content
-/// ([`ConflictReason::Missing`]).
+/// A change to a file on the agent's disk: the part replaces `replaced` bytes at `offset`. If the agent's file
+/// does not match `base`, the agent requests the full content ([`ConflictReason::Missing`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FilePatch {
     /// Digest of the content that the agent has.
@@ -207,7 +182,7 @@ pub struct FilePatch {
     pub length: u64,
 }
 
-/// One range of a patch. Only for agents with [`FEATURE_CHUNKS`].
+/// One range of a patch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PatchRange {
     /// Position in the old content.
@@ -234,11 +209,14 @@ pub struct AgentState {
     pub api_version: u32,
     /// Version of the agent's binary.
     pub agent_version: String,
-    /// Optional features that the agent supports beyond the base API version, e.g. [`FEATURE_FILE_PATCH`].
+    /// The result of [`features()`].
     #[serde(default)]
     pub features: Vec<String>,
     /// The HAProxy that the agent manages. `None` while it is not responding.
     pub haproxy: Option<HaproxyState>,
+    /// The version of HAProxy's binary, which is known before the first apply. `None` if the agent does not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub haproxy_binary: Option<MinorVersion>,
     /// Whether that HAProxy loads the request engine. `None` if the agent does not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_engine: Option<RequestEngine>,
@@ -311,7 +289,7 @@ pub struct HaproxyState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RequestEngine {
-    /// The module loads, and this is its oldest interface. Newer ones are features, which older controllers ignore.
+    /// The module loads. See [`Self::LOADED`].
     Interface(u32),
     /// The module does not load, for this reason.
     Error(String),
@@ -322,7 +300,7 @@ pub enum RequestEngine {
 pub struct Inventory {
     /// From `show map`.
     pub maps: Vec<FilePath>,
-    /// From `show acl`, without the maps. An agent that lists a file here supports [`Op::PatternReplace`].
+    /// From `show acl`, without the maps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub patterns: Vec<FilePath>,
     /// From `show ssl cert`.
@@ -431,6 +409,15 @@ pub enum ConflictReason {
 pub struct ErrorBody {
     /// A description of the error and how to fix it.
     pub error: String,
+}
+
+// === impl AgentState ===
+
+impl AgentState {
+    /// Returns the version of the pod's HAProxy, if it is known.
+    pub fn haproxy_minor(&self) -> Option<MinorVersion> {
+        self.haproxy.as_ref().map(|haproxy| haproxy.minor).or(self.haproxy_binary)
+    }
 }
 
 // === impl ApplyManifest ===

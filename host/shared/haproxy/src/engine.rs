@@ -7,7 +7,6 @@
 //! executable directory.
 
 use std::{
-    collections::BTreeSet,
     fmt,
     fs::{self, File},
     io::{self, Write as _},
@@ -23,20 +22,15 @@ use rustix::{
     io::Errno,
 };
 
-/// The oldest version of the calls between the libraries' script and the module. A controller of 0.3.0 requires an
-/// agent to report exactly this one.
-pub const INTERFACE: u32 = 1;
-/// The version that the current libraries call.
-pub const NEWEST_INTERFACE: u32 = 3;
-/// The later interfaces, each with the field of the module that only a script for it has.
-const INTERFACE_FIELDS: [(u32, &str); 2] = [(3, "start_interface_3"), (2, "newest_interface")];
+/// The version of the calls between the libraries' script and the module.
+pub const INTERFACE: u32 = 3;
 /// The script that loads the module. A file set that has it does not load without the module.
 pub const SCRIPT_PATH: &str = "general/request-engine.lua";
 /// The name of the module's file. Without [`PATH_VARIABLE`], the script loads it from the working directory.
 pub const FILE_NAME: &str = "request-engine.so";
 /// The environment variable with the path of the module.
 pub const PATH_VARIABLE: &str = "HAPTIC_REQUEST_ENGINE";
-/// The environment variable with the newest interface and the digest of the module.
+/// The environment variable with the interface and the digest of the module.
 pub const BUILD_VARIABLE: &str = "HAPTIC_REQUEST_ENGINE_BUILD";
 
 /// The content of the module.
@@ -45,53 +39,9 @@ pub struct EngineModule {
     memory: OnceLock<File>,
 }
 
-/// A part of the request engine that an HAProxy may lack.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EnginePart {
-    Module,
-    /// This interface and all later ones, in a module that loads.
-    Interface(u32),
-}
-
-/// What one or more HAProxy processes lack to run the current libraries, and why.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EngineFailure {
-    pub missing: BTreeSet<EnginePart>,
-    pub reason: String,
-}
-
 /// Returns whether HAProxy needs the module to load `files`.
 pub fn is_needed_by(files: &FileSet) -> bool {
     files.contains_key(SCRIPT_PATH)
-}
-
-/// Returns the interface that HAProxy needs to load `files`.
-pub fn needed_interface(files: &FileSet) -> Option<u32> {
-    files.get(SCRIPT_PATH).map(|script| interface_of_script(&String::from_utf8_lossy(&script.content)))
-}
-
-/// Returns the interface that the script which loads the module calls.
-pub fn interface_of_script(script: &str) -> u32 {
-    INTERFACE_FIELDS.iter().find(|(_, field)| script.contains(field)).map_or(INTERFACE, |(interface, _)| *interface)
-}
-
-// === impl EngineFailure ===
-
-impl EngineFailure {
-    pub fn new(missing: EnginePart, reason: impl Into<String>) -> Self {
-        Self { missing: BTreeSet::from([missing]), reason: reason.into() }
-    }
-
-    pub fn lacks(&self, part: EnginePart) -> bool {
-        self.missing.contains(&part)
-    }
-
-    /// Returns the newest interface that all modules have.
-    pub fn newest_interface(&self) -> u32 {
-        let limit =
-            |part: &EnginePart| if let EnginePart::Interface(lacking) = part { lacking - 1 } else { NEWEST_INTERFACE };
-        self.missing.iter().map(limit).min().unwrap_or(NEWEST_INTERFACE)
-    }
 }
 
 // === impl EngineModule ===

@@ -3,7 +3,6 @@
 
 use std::{
     fs, io,
-    ops::RangeInclusive,
     path::{Path, PathBuf},
     process::Stdio,
     time::Duration,
@@ -21,29 +20,24 @@ use crate::{
 const PROBE_CONFIG: &str = include_str!("engine_probe/probe.cfg");
 const PROBE_SCRIPT: &str = include_str!("engine_probe/probe.lua");
 const PROBE_SCRIPT_PATH: &str = "probe.lua";
-/// The start of the line that the probe prints.
-const PROBE_OUTPUT: &str = "request engine interface ";
+/// The line that the probe prints.
+const PROBE_OUTPUT: &str = "request engine loaded";
 
 /// A copy of the module that HAProxy has loaded in a probe.
 #[derive(Clone, Debug)]
 pub struct InstalledEngine {
     module: &'static EngineModule,
     pub path: PathBuf,
-    /// The interfaces that the module serves.
-    pub interfaces: RangeInclusive<u32>,
-    /// The newest interface and the digest of the module, as `INTERFACE-DIGEST`.
+    /// The interface and the digest of the module, as `INTERFACE-DIGEST`.
     pub build: String,
 }
 
 /// Returns why the configuration checks of `checker` cannot load the module, or `None` if they can. This blocks.
 pub fn check_failure(checker: &ConfigChecker) -> Result<Option<String>, ConfigCheckError> {
-    // The script compares the interface, because a check's output is withheld without Landlock.
-    let script = format!("{PROBE_SCRIPT}assert(interface == {INTERFACE}, 'the module has interface ' .. interface)\n");
-    let files =
-        [(CONFIG_PATH, FileKind::Config, PROBE_CONFIG.to_owned()), (PROBE_SCRIPT_PATH, FileKind::General, script)];
+    let files = [(CONFIG_PATH, FileKind::Config, PROBE_CONFIG), (PROBE_SCRIPT_PATH, FileKind::General, PROBE_SCRIPT)];
     let files = files.map(|(path, kind, text)| {
         let path = FilePath::new(path).expect("the path is valid");
-        (path.clone(), File::new(path, kind, text))
+        (path.clone(), File::new(path, kind, text.to_owned()))
     });
     match checker.check(&FileSet::from_iter(files), &Cancellation::default()) {
         Ok(verdict) if verdict.passed => Ok(None),
@@ -53,8 +47,8 @@ pub fn check_failure(checker: &ConfigChecker) -> Result<Option<String>, ConfigCh
     }
 }
 
-/// Loads the module at `path` in `haproxy -c`, without a jail, and returns its interfaces.
-async fn probe(binary: &Path, path: &Path, scratch: &Path, timeout: Duration) -> io::Result<RangeInclusive<u32>> {
+/// Loads the module at `path` in `haproxy -c`, without a jail.
+async fn probe(binary: &Path, path: &Path, scratch: &Path, timeout: Duration) -> io::Result<()> {
     let directory = tempfile::Builder::new().prefix("probe-").tempdir_in(scratch)?;
     fs::write(directory.path().join(CONFIG_PATH), PROBE_CONFIG)?;
     fs::write(directory.path().join(PROBE_SCRIPT_PATH), PROBE_SCRIPT)?;
@@ -62,15 +56,12 @@ async fn probe(binary: &Path, path: &Path, scratch: &Path, timeout: Duration) ->
     command.args(["-c", "-f", CONFIG_PATH]).current_dir(directory.path()).env(PATH_VARIABLE, path);
     let output = tokio::time::timeout(timeout, command.stdin(Stdio::null()).kill_on_drop(true).output()).await??;
     let text = String::from_utf8_lossy(&output.stderr);
-    text.lines().find_map(parse_interfaces).filter(|_| output.status.success()).ok_or_else(|| {
-        let reason = first_error(&load_messages(&text, &FileSet::default()));
-        io::Error::other(reason.unwrap_or_else(|| format!("HAProxy exited with {}", output.status)))
-    })
-}
+    if output.status.success() && text.lines().any(|line| line == PROBE_OUTPUT) {
+        return Ok(());
+    }
 
-fn parse_interfaces(line: &str) -> Option<RangeInclusive<u32>> {
-    let (oldest, newest) = line.strip_prefix(PROBE_OUTPUT)?.split_once(" to ")?;
-    Some(oldest.parse().ok()?..=newest.parse().ok()?)
+    let reason = first_error(&load_messages(&text, &FileSet::default()));
+    Err(io::Error::other(reason.unwrap_or_else(|| format!("HAProxy exited with {}", output.status))))
 }
 
 fn first_error(messages: &[ConfigCheckMessage]) -> Option<String> {
@@ -91,9 +82,9 @@ impl InstalledEngine {
     ) -> Result<Self, String> {
         let load = async |path: io::Result<PathBuf>| {
             let path = std::path::absolute(path?)?;
-            let interfaces = probe(binary, &path, directory, timeout).await?;
-            let build = format!("{}-{}", interfaces.end(), Digest::compute(module.content).short());
-            io::Result::Ok(Self { module, path, interfaces, build })
+            probe(binary, &path, directory, timeout).await?;
+            let build = format!("{INTERFACE}-{}", Digest::compute(module.content).short());
+            io::Result::Ok(Self { module, path, build })
         };
         let from_file = match load(module.write_to(directory)).await {
             Ok(installed) => return Ok(installed),
@@ -117,9 +108,9 @@ impl InstalledEngine {
     }
 
     /// Returns whether a reload should replace the module of a worker with this `build`. The files of a worker with
-    /// a newer interface would not load, so it keeps its module until the controller replaces them.
+    /// another interface would not load, so it keeps its module until the controller replaces them.
     pub fn supersedes(&self, build: &str) -> bool {
         let interface = build.split_once('-').and_then(|(interface, _)| interface.parse::<u32>().ok());
-        build != self.build && interface.is_some_and(|interface| self.interfaces.contains(&interface))
+        build != self.build && interface == Some(INTERFACE)
     }
 }

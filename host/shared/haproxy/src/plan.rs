@@ -61,8 +61,6 @@ pub struct Baseline<'a> {
     /// The plan that the pending reload will load. The worker has already applied its in-place operations. `None` means
     /// unknown.
     pub pending: Option<&'a Plan>,
-    /// Whether the agent supports [`Op::CrtListDelEntry`].
-    pub deletes_crt_list_entries: bool,
 }
 
 /// The files that the worker has loaded and can therefore update at run time, by their runtime names.

@@ -106,7 +106,6 @@ fn reloads_without_a_usable_baseline() {
         pending_deletes: &pending,
         reload_pending: false,
         pending: None,
-        deletes_crt_list_entries: true,
     };
     let decided = diff(&next, &baseline);
     reload(&decided, ReasonCode::NoBaseline, "is unknown");
@@ -561,7 +560,6 @@ fn in_place_operations_start_from_the_pending_plan() {
         pending_deletes: &none,
         reload_pending: true,
         pending: Some(&pending),
-        deletes_crt_list_entries: true,
     };
     // b3 is not loaded yet, and the new server in b2 waits for that backend's changed settings.
     let expected = ["addr b1/s8 10.0.0.88:80", "state b1/s9 maint", "map_add maps/path.map /e b2"];
@@ -601,7 +599,6 @@ fn nothing_is_removed_in_place_while_its_replacement_awaits_the_reload() {
         pending_deletes: &BTreeSet::new(),
         reload_pending: true,
         pending: Some(&pending),
-        deletes_crt_list_entries: true,
     };
     assert_eq!(diff(&build.plan(), &baseline).in_place_ops, []);
 }

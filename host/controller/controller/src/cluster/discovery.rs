@@ -13,6 +13,7 @@ mod candidate;
 mod metrics;
 mod probe;
 mod registry;
+mod rejection;
 mod terminating;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -20,18 +21,18 @@ use std::{collections::BTreeMap, sync::Arc};
 pub(super) use candidate::{agent_address, decode_pod};
 use haptic_api as api;
 use haptic_kubernetes::{Api, Source, SourceSettings, Update, WatchRequest, WatchTaskFailed};
-use haptic_model::{Finding, FindingCode};
+use haptic_model::{Finding, FindingCode, MinorVersion};
 use haptic_pipeline::clock::sleep_until_due;
 use haptic_stages::{
     agent::Connect,
     bus::{EventBus, Subscription},
-    engine::EngineFailure,
     events::{Event, EventKind},
     pod::{Endpoint, Pod},
 };
 use haptic_status::fleet::{Fleet, RejectedPod};
 use haptic_store::WatchedResource;
 pub use metrics::DiscoveryMetrics;
+pub(super) use rejection::Rejection;
 pub(super) use terminating::delay_shutdown_errors;
 use thiserror::Error;
 use tokio::{
@@ -69,6 +70,7 @@ pub struct DiscoverySettings {
     agent_port: u16,
     source: SourceSettings,
     metrics: DiscoveryMetrics,
+    min_haproxy: Option<MinorVersion>,
 }
 
 #[derive(Debug, Error)]
@@ -90,7 +92,6 @@ struct FleetSenders {
     pods: watch::Sender<Arc<[Pod]>>,
     rejected: watch::Sender<Arc<[RejectedPod]>>,
     terminating: watch::Sender<Vec<Endpoint>>,
-    without_engine: watch::Sender<Option<EngineFailure>>,
     seen_epoch: watch::Sender<u64>,
     synced: watch::Sender<bool>,
     settled: watch::Sender<u64>,
@@ -100,6 +101,7 @@ struct FleetSenders {
 
 impl DiscoverySettings {
     /// Selects the pods in `namespace` that have all of `match_labels`. Their agents listen on `agent_port`.
+    /// `min_haproxy` is the version that the loaded libraries need.
     ///
     /// # Errors
     /// Returns findings if a label is invalid, or if there are no labels, which would select every pod in the
@@ -110,6 +112,7 @@ impl DiscoverySettings {
         agent_port: u16,
         source: SourceSettings,
         metrics: DiscoveryMetrics,
+        min_haproxy: Option<MinorVersion>,
     ) -> Result<Self, Vec<Finding>> {
         if match_labels.is_empty() {
             let message = "spec.podSelector.matchLabels is empty, so the HAProxy pods cannot be identified";
@@ -126,7 +129,7 @@ impl DiscoverySettings {
             ..api::WatchedResource::default()
         };
         let wanted = WatchRequest::whole(WatchedResource::new("spec.podSelector", &spec, &[])?);
-        Ok(Self { wanted, agent_port, source, metrics })
+        Ok(Self { wanted, agent_port, source, metrics, min_haproxy })
     }
 }
 
@@ -141,14 +144,13 @@ impl Discovery {
         connect: Connect,
         stop: CancellationToken,
     ) -> (Self, Fleet) {
-        let DiscoverySettings { wanted, agent_port, source, metrics } = settings;
+        let DiscoverySettings { wanted, agent_port, source, metrics, min_haproxy } = settings;
         let rounds = watch::Sender::new(1);
         let results = mpsc::channel(RESULT_CAPACITY);
         let senders = FleetSenders {
             pods: watch::Sender::new([].into()),
             rejected: watch::Sender::new([].into()),
             terminating: watch::Sender::new(Vec::new()),
-            without_engine: watch::Sender::new(None),
             seen_epoch: watch::Sender::new(0),
             synced: watch::Sender::new(false),
             settled: watch::Sender::new(0),
@@ -157,7 +159,6 @@ impl Discovery {
             pods: senders.pods.subscribe(),
             rejected: senders.rejected.subscribe(),
             terminating: senders.terminating.subscribe(),
-            without_engine: senders.without_engine.subscribe(),
             seen_epoch: senders.seen_epoch.subscribe(),
             synced: senders.synced.subscribe(),
             wanted: rounds.clone(),
@@ -172,7 +173,7 @@ impl Discovery {
             source,
             stop,
             rounds: rounds.subscribe(),
-            registry: PodRegistry::new(agent_port, connect, metrics, rounds, results.0),
+            registry: PodRegistry::new(agent_port, connect, metrics, min_haproxy, rounds, results.0),
             results: results.1,
             senders,
             published: None,
@@ -224,7 +225,6 @@ impl Discovery {
         self.senders.seen_epoch.send_if_modified(|seen| update(seen, self.registry.seen_epoch()));
         self.senders.rejected.send_if_modified(|rejected| update(rejected, self.registry.rejected().into()));
         self.senders.terminating.send_replace(self.registry.terminating());
-        self.senders.without_engine.send_if_modified(|pods| update(pods, self.registry.without_engine()));
         if let Some(pods) = self.registry.fleet()
             && self.published.as_deref() != Some(&pods[..])
             // Do not publish an empty fleet as the first event while probes are still pending.

@@ -5,18 +5,12 @@ use std::{
     sync::Arc,
 };
 
-use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyResult, FEATURE_CHUNKS, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS,
-    FEATURE_REQUEST_HOST, FailedCheck, Serving, WorkerIdentity,
-};
-use haptic_haproxy::{
-    engine::EngineFailure,
-    plan::{Baseline, Inventory},
-};
-use haptic_model::{
-    Digest, File, FilePath, FileSet, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId, Rendered,
-};
+use haptic_agent_api::{API_VERSION, AgentState, ApplyResult, FailedCheck, OutdatedAgent, Serving, WorkerIdentity};
+use haptic_haproxy::plan::{Baseline, Inventory};
+use haptic_model::{Digest, FilePath, FileSet, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId};
 use imbl::ordmap::DiffItem;
+
+use crate::engine;
 
 /// The version recorded while HAProxy does not respond to its agent.
 pub(super) const UNKNOWN_VERSION: MinorVersion = MinorVersion::new(0, 0);
@@ -38,11 +32,9 @@ pub(super) struct PodBaseline {
     /// The plan of the last manifest that the agent acknowledged. If it is set, `files` are exactly its files.
     acknowledged: Option<Arc<Plan>>,
     api_version: u32,
-    /// Whether the agent accepts file patches.
-    pub(super) accepts_patches: bool,
-    features: Vec<String>,
-    /// Why the pod cannot load the request engine, or its newest interface.
-    pub(super) engine_failure: Option<EngineFailure>,
+    outdated_agent: Option<OutdatedAgent>,
+    /// Why the pod cannot load the request engine.
+    engine_failure: Option<String>,
     inventory: Inventory,
     pending_deletes: BTreeSet<String>,
     pub(super) failed_checks: Vec<FailedCheck>,
@@ -60,7 +52,8 @@ impl PodBaseline {
             let id = id?;
             cached_plans.iter().find(|plan| plan.id == id).cloned()
         };
-        let engine_failure = crate::engine::failure(&state);
+        let outdated_agent = state.outdated_agent();
+        let engine_failure = engine::failure(&state);
         // A document with a different API or schema version is not a usable baseline, so the pod gets the full set and
         // a reload.
         let stored = state
@@ -89,8 +82,7 @@ impl PodBaseline {
             files: state.files,
             acknowledged: None,
             api_version: state.api_version,
-            accepts_patches: state.features.iter().any(|feature| feature == FEATURE_FILE_PATCH),
-            features: state.features.clone(),
+            outdated_agent,
             engine_failure,
             inventory: inventory(&state.inventory),
             pending_deletes: state.pending_deletes.into_iter().collect(),
@@ -109,30 +101,16 @@ impl PodBaseline {
 
     /// Returns the plan that the next manifest may be a delta from.
     pub(super) fn delta_base(&self) -> Option<&Arc<Plan>> {
-        let accepts_deltas =
-            self.api_version == API_VERSION && self.features.iter().any(|feature| feature == FEATURE_FILE_DELTA);
-        self.acknowledged.as_ref().filter(|plan| accepts_deltas && Some(plan.id) == self.applied)
+        self.acknowledged.as_ref().filter(|plan| self.api_version == API_VERSION && Some(plan.id) == self.applied)
     }
 
-    pub(super) fn supports_guards(&self) -> bool {
-        self.features.iter().any(|feature| feature == FEATURE_GUARDS)
-    }
-
-    pub(super) fn supports_map_retain(&self) -> bool {
-        self.features.iter().any(|feature| feature == haptic_agent_api::FEATURE_MAP_RETAIN)
-    }
-
-    pub(super) fn supports_checks(&self) -> bool {
-        self.features.iter().any(|feature| feature == FEATURE_REQUEST_HOST)
-    }
-
-    pub(super) fn supports_chunks(&self) -> bool {
-        self.features.iter().any(|feature| feature == FEATURE_CHUNKS)
-    }
-
-    /// Returns the digest by which the agent identifies one of `files`. `digest` is the one in the plan.
-    pub(super) fn agent_digest(&self, files: &FileSet, path: &FilePath, digest: Digest) -> Digest {
-        if self.supports_chunks() { digest } else { files.get(path).map_or(digest, File::sha256) }
+    /// Returns why the pod must not get `files`.
+    pub(super) fn rejection(&self, files: &FileSet) -> Option<String> {
+        // Discovery rejects such an agent too, but admits one that has not responded to it yet.
+        if let Some(outdated) = &self.outdated_agent {
+            return Some(outdated.to_string());
+        }
+        engine::rejection(files, self.engine_failure.as_deref())
     }
 
     /// Adopts a plan with the same files as the running one. Its entries may differ in whether they are guards.
@@ -169,16 +147,11 @@ impl PodBaseline {
             pending_deletes: &self.pending_deletes,
             reload_pending: self.reload_pending,
             pending: self.applied_document.as_deref(),
-            deletes_crt_list_entries: self
-                .features
-                .iter()
-                .any(|feature| feature == haptic_agent_api::FEATURE_CRT_LIST_DEL_ENTRY),
         }
     }
 
     /// Updates the baseline after a successful apply. `ops` are the operations that [`is_tracked`] selects.
-    pub(super) fn acknowledge(&mut self, rendered: &Rendered, result: &ApplyResult, ops: &[Op]) {
-        let Rendered { plan, files, .. } = rendered;
+    pub(super) fn acknowledge(&mut self, plan: &Arc<Plan>, result: &ApplyResult, ops: &[Op]) {
         self.applied = result.applied_plan;
         self.failed_checks.clone_from(&result.failed_checks);
         self.applied_document = Some(plan.clone());
@@ -212,16 +185,13 @@ impl PodBaseline {
             _ => self.pending_deletes.extend(ops.iter().filter_map(deleted_name)),
         }
         let Some(before) = self.acknowledged.replace(plan.clone()) else {
-            let digests =
-                plan.files.iter().map(|(path, file)| (path.clone(), self.agent_digest(files, path, file.digest)));
-            self.files = digests.collect();
+            self.files = plan.files.iter().map(|(path, file)| (path.clone(), file.digest)).collect();
             return;
         };
         for difference in before.files.diff(&plan.files) {
             match difference {
                 DiffItem::Add(path, file) | DiffItem::Update { new: (path, file), .. } => {
-                    let digest = self.agent_digest(files, path, file.digest);
-                    self.files.insert(path.clone(), digest);
+                    self.files.insert(path.clone(), file.digest);
                 }
                 DiffItem::Remove(path, _) => {
                     self.files.remove(path);

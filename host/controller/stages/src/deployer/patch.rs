@@ -4,13 +4,6 @@ use bytes::Bytes;
 use haptic_agent_api::{FilePatch, PatchRange};
 use haptic_model::{Content, Digest, Splice};
 
-/// The number of ranges that an agent accepts in a patch.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ranges {
-    One,
-    Many,
-}
-
 pub(super) struct Patch {
     pub(super) first: FilePatch,
     pub(super) further_ranges: Vec<PatchRange>,
@@ -18,13 +11,8 @@ pub(super) struct Patch {
 }
 
 /// Returns the patch from `old`, which the agent knows as `base`, if its part is smaller than half of `new`.
-pub(super) fn patch(base: Digest, old: &Content, new: &Content, ranges: Ranges) -> Option<Patch> {
-    let mut splices = old.diff(new);
-    if let (Ranges::One, [first, .., last]) = (ranges, &splices[..]) {
-        let range = first.range.start..last.range.end;
-        let text = new.bytes().slice(range.start..new.len() - (old.len() - range.end));
-        splices = vec![Splice { range, text }];
-    }
+pub(super) fn patch(base: Digest, old: &Content, new: &Content) -> Option<Patch> {
+    let splices = old.diff(new);
     let texts: Vec<&[u8]> = splices.iter().map(|splice| &splice.text[..]).collect();
     if texts.iter().map(|text| text.len()).sum::<usize>() >= new.len() / 2 {
         return None;

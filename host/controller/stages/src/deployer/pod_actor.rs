@@ -7,11 +7,8 @@ mod state;
 use std::{sync::Arc, time::Duration};
 
 use haptic_agent_api::{BindAddress, FailedCheck};
-use haptic_model::{BindRecord, Digest, Mode, Plan, PlanId, ReasonCode};
-use haptic_pipeline::{
-    clock::sleep_until_due,
-    redact::{redacted_output, withheld},
-};
+use haptic_model::{BindRecord, Digest, Mode, Plan, PlanId};
+use haptic_pipeline::{clock::sleep_until_due, redact::redacted_output};
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout},
@@ -26,10 +23,7 @@ use crate::{
         baseline::{PodBaseline, UNKNOWN_VERSION},
         inbox::{Assignment, Inbox, PendingWork},
         plan_upload::{PlanUpload, UploadPause},
-        pod_actor::{
-            promotion::Promotion,
-            state::{Failure, PodAction, PodEvent, PodState},
-        },
+        pod_actor::state::{Failure, PodAction, PodEvent, PodState},
     },
     events::Render,
     pod::{Pod, PodOutcome, PodReport},
@@ -52,8 +46,8 @@ pub(super) struct PodActor {
     drift: Drift,
     /// Plan documents that need not be fetched from the agent.
     cached_plans: Vec<Arc<Plan>>,
-    /// The last promotion that the agent received.
-    sent_promotion: Option<Promotion>,
+    /// The last validated plan that the agent received.
+    sent_promotion: Option<PlanId>,
     /// The digest of the failed checks in the last report.
     reported_checks: Option<Digest>,
     state: PodState,
@@ -360,12 +354,6 @@ impl PodActor {
         // HAProxy quotes the offending line, which may contain a secret, and reports are widely readable.
         let files = &assignment.render.output.rendered.files;
         report.error = report.error.map(|error| redacted_output(&error, files));
-        // An older agent quotes the rejected runtime command even for a sensitive file.
-        for reason in report.reasons.iter_mut().filter(|reason| reason.code == ReasonCode::RuntimeRefused) {
-            if let Some(replacement) = withheld(&reason.message, files) {
-                reason.message = replacement;
-            }
-        }
         if let Some(baseline) = self.baseline.as_ref().filter(|_| report.outcome != PodOutcome::Failed) {
             self.reported_checks = FailedCheck::digest(&baseline.failed_checks);
             report.failed_checks = baseline.failed_checks.iter().map(checks::finding).collect();

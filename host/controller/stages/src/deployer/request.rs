@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use haptic_agent_api::{API_VERSION, ApplyManifest, ApplyMode, BindAddress, FileDelta, ManifestFile, Token};
 use haptic_haproxy::plan::{Diff, guard_changes, server_changes};
-use haptic_model::{CONFIG_PATH, File, FilePath, FileRecord, GuardChanges, Op, Plan, PlanId, Verdict};
+use haptic_model::{CONFIG_PATH, File, FilePath, FileRecord, GuardChanges, Plan, PlanId, Verdict};
 use imbl::ordmap::DiffItem;
 
 use crate::{
     deployer::{
         baseline::PodBaseline,
-        patch::{Patch, Ranges, patch},
+        patch::{Patch, patch},
     },
     events::Render,
 };
@@ -44,28 +44,13 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     }
     manifest.ops = diff.ops;
     manifest.in_place_ops = diff.in_place_ops;
-    if baseline.supports_guards() {
-        manifest.guards = guard_changes(baseline.applied_document.as_deref(), plan);
-        if baseline.worker.is_some() {
-            manifest.guards.servers = server_changes(baseline.applied_document.as_deref(), plan);
-        }
-    } else {
-        for ops in [&mut manifest.ops, &mut manifest.in_place_ops] {
-            ops.retain(|op| *op != Op::Barrier);
-        }
-    }
-    if !baseline.supports_map_retain() {
-        for op in manifest.ops.iter_mut().chain(&mut manifest.in_place_ops) {
-            if let Op::MapRetain { map } = op {
-                *op = Op::MapReplace { map: map.clone() };
-            }
-        }
+    manifest.guards = guard_changes(baseline.applied_document.as_deref(), plan);
+    if baseline.worker.is_some() {
+        manifest.guards.servers = server_changes(baseline.applied_document.as_deref(), plan);
     }
     manifest.reasons = diff.reasons;
+
     let listed = manifest.delta.as_mut().map_or(&mut manifest.files, |delta| &mut delta.changed);
-    for file in &mut *listed {
-        file.digest = baseline.agent_digest(&render.output.rendered.files, &file.path, file.digest);
-    }
     let mut absent: Vec<_> = listed
         .iter_mut()
         .filter(|file| baseline.files.get(&file.path) != Some(&file.digest) || inputs.missing.contains(&file.path))
@@ -131,15 +116,10 @@ fn base_manifest(plan: &Plan, baseline: &PodBaseline, token: Token, validated_pl
 impl ApplyInputs<'_> {
     /// Returns a patch against the agent's copy of the file, if that is smaller than the file.
     fn file_patch(&self, file: &File, baseline: &PodBaseline) -> Option<Patch> {
-        let on_disk = baseline
-            .files
-            .get(&file.path)
-            .filter(|_| baseline.accepts_patches && !self.missing.contains(&file.path))?;
+        let on_disk = baseline.files.get(&file.path).filter(|_| !self.missing.contains(&file.path))?;
         let earlier = &self.previous?.output.rendered.files;
-        let old =
-            earlier.get(&file.path).filter(|old| baseline.agent_digest(earlier, &old.path, old.digest) == *on_disk)?;
-        let ranges = if baseline.supports_chunks() { Ranges::Many } else { Ranges::One };
-        patch(*on_disk, &old.content, &file.content, ranges)
+        let old = earlier.get(&file.path).filter(|old| old.digest == *on_disk)?;
+        patch(*on_disk, &old.content, &file.content)
     }
 }
 

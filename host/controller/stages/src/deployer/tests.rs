@@ -4,9 +4,9 @@ mod rejections;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use haptic_agent_api::{ApplyMode, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, RequestEngine, WorkerAudit};
+use haptic_agent_api::{ApplyMode, FailedCheck, RequestEngine, WorkerAudit};
 use haptic_config::Pacing;
-use haptic_haproxy::engine::{INTERFACE, SCRIPT_PATH};
+use haptic_haproxy::engine::SCRIPT_PATH;
 use haptic_model::{Digest, File, FileKind, FilePath, FileRecord, MapEntry, MinorVersion, Op, Plan};
 use tokio::{task::JoinHandle, time::Instant};
 
@@ -55,23 +55,21 @@ async fn every_apply_carries_reload_interval() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn checks_need_a_new_agent_and_are_reported_while_they_fail() {
+async fn checks_are_reported_while_they_fail() {
     let mut fixture = Fixture::new();
     let mut checked = Render::clone(&render(1, "a"));
     let file = File::new(FilePath::new("general/request-checks/1.json").unwrap(), FileKind::General, "{}");
     Arc::make_mut(&mut checked.output.rendered.files).insert(file.path.clone(), file);
-    fixture.schedule(&Arc::new(checked));
-    assert_eq!(fixture.report().await.error.as_deref(), Some(crate::checks::AGENT_TOO_OLD));
-    assert!(fixture.agent.applies().is_empty());
 
     let tenant = "shop".to_owned();
     let owner = "Ingress/web".to_owned();
     fixture.agent.modify_state(|state| {
-        state.features.push(FEATURE_REQUEST_HOST.to_owned());
         let check =
             FailedCheck { id: "1".to_owned(), tenant, owner, error: "trap".to_owned(), ..FailedCheck::default() };
         state.failed_checks.push(check);
     });
+
+    fixture.schedule(&Arc::new(checked));
     let report = fixture.report().await;
     assert_eq!(report.outcome, PodOutcome::Serving);
     assert_eq!(report.failed_checks[0].object.as_ref().unwrap().to_string(), "Ingress shop/web");
@@ -86,7 +84,7 @@ async fn files_that_need_the_request_engine_reach_only_an_agent_that_has_it() {
     let file = File::new(FilePath::new(SCRIPT_PATH).unwrap(), FileKind::General, "");
     Arc::make_mut(&mut needing.output.rendered.files).insert(file.path.clone(), file);
     let needing = Arc::new(needing);
-    for probed in [None, Some(RequestEngine::Interface(INTERFACE + 1)), Some(RequestEngine::Error("no Lua".into()))] {
+    for probed in [None, Some(RequestEngine::Interface(2)), Some(RequestEngine::Error("no Lua".into()))] {
         fixture.agent.modify_state(|state| state.request_engine = probed);
         fixture.schedule(&needing);
         assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
@@ -97,23 +95,12 @@ async fn files_that_need_the_request_engine_reach_only_an_agent_that_has_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn agent_with_only_the_first_interface_gets_no_script_for_the_second() {
-    let with_script = |number, name, script: &'static str| {
-        let mut needing = Render::clone(&render(number, name));
-        let file = File::new(FilePath::new(SCRIPT_PATH).unwrap(), FileKind::General, script);
-        Arc::make_mut(&mut needing.output.rendered.files).insert(file.path.clone(), file);
-        Arc::new(needing)
-    };
+async fn outdated_agent_gets_no_files() {
     let mut fixture = Fixture::new();
-    fixture
-        .agent
-        .modify_state(|state| state.features.retain(|feature| feature != haptic_agent_api::FEATURE_ENGINE_INTERFACE_2));
-    fixture.schedule(&with_script(1, "a", "assert(module.newest_interface)"));
+    fixture.agent.modify_state(|state| state.features.retain(|feature| feature != "guards"));
+    fixture.schedule(&render(1, "a"));
     assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
     assert!(fixture.agent.applies().is_empty());
-
-    fixture.schedule(&with_script(2, "b", "assert(module.interface == 1)"));
-    assert_eq!(fixture.report().await.outcome, PodOutcome::Serving);
 }
 
 #[tokio::test(start_paused = true)]
@@ -400,8 +387,8 @@ async fn promotes_plan_that_passed_before_it_was_applied() {
     fixture.deploy_all(&[render(1, "a")]).await;
     let second = with_note(2, "a", "2");
     fixture.publish_verdict(&second, GateVerdict::Passed, MinorVersion::new(3, 2));
-    fixture.schedule(&second);
-    fixture.agent.applied(3).await;
+    fixture.deploy_all(std::slice::from_ref(&second)).await;
+    assert!(fixture.no_apply_after(2).await, "the apply carries the promotion");
     assert_eq!(fixture.agent.state_now().lkg_plan, Some(second.plan()));
 }
 
@@ -447,15 +434,6 @@ async fn manifest_size_follows_the_change() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_agent_gets_complete_manifests() {
-    let mut fixture = Fixture::new();
-    fixture.agent.modify_state(|state| state.features.clear());
-    fixture.deploy_all(&[with_files(1, 0..3), with_files(2, 0..4)]).await;
-    let last = fixture.agent.applies().pop().unwrap();
-    assert_eq!((last.delta, last.files.len(), last.parts.len()), (None, 5, 1));
-}
-
-#[tokio::test(start_paused = true)]
 async fn restarted_agent_gets_a_complete_manifest_without_a_reload() {
     let mut fixture = Fixture::new();
     fixture.deploy_all(&[render(1, "a")]).await;
@@ -471,51 +449,39 @@ async fn restarted_agent_gets_a_complete_manifest_without_a_reload() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_an_agent_that_supports_guards_receives_barriers() {
+async fn added_guard_has_a_barrier() {
     let map = FilePath::new("maps/a.map").unwrap();
-    for is_supported in [false, true] {
-        let mut fixture = Fixture::new();
-        fixture.agent.modify_state(|state| {
-            state.inventory.maps.push(map.clone());
-            state.features.extend(is_supported.then(|| FEATURE_GUARDS.to_owned()));
-        });
-        // The second render changes only the flag, which decides the order of the deletions.
-        let entries: [&[_]; 4] =
-            [&[("/a", false), ("/b", false)], &[("/a", true), ("/b", false)], &[], &[("/", false), ("/c", true)]];
-        let renders: Vec<_> = (1..).zip(entries).map(|(seq, entries)| with_map(seq, &map, entries)).collect();
-        fixture.deploy_all(&renders).await;
-        let applies = fixture.agent.applies();
-        let [_, deletion, addition] = applies.as_slice() else { panic!("{applies:?}") };
-        assert_eq!(deletion.ops.last(), Some(&Op::MapDel { map: map.clone(), key: "/a".into() }));
-        assert_eq!((addition.ops.contains(&Op::Barrier), addition.guards.restricts), (is_supported, is_supported));
-    }
+    let mut fixture = Fixture::new();
+    fixture.agent.modify_state(|state| state.inventory.maps.push(map.clone()));
+    // The second render changes only the flag, which decides the order of the deletions.
+    let entries: [&[_]; 4] =
+        [&[("/a", false), ("/b", false)], &[("/a", true), ("/b", false)], &[], &[("/", false), ("/c", true)]];
+    let renders: Vec<_> = (1..).zip(entries).map(|(seq, entries)| with_map(seq, &map, entries)).collect();
+    fixture.deploy_all(&renders).await;
+
+    let applies = fixture.agent.applies();
+    let [_, deletion, addition] = applies.as_slice() else { panic!("{applies:?}") };
+    assert_eq!(deletion.ops.last(), Some(&Op::MapDel { map, key: "/a".into() }));
+    assert!(addition.ops.contains(&Op::Barrier) && addition.guards.restricts);
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_an_agent_with_chunks_gets_the_chunk_digest_of_a_large_file() {
+async fn large_file_is_patched_by_its_chunk_digest() {
     let map = FilePath::new("maps/large.map").unwrap();
     let key = "k".repeat(haptic_model::Content::LARGE_BYTES);
     let renders = [with_map(1, &map, &[(&key, false)]), with_map(2, &map, &[(&key, false), ("z", false)])];
-    for is_supported in [false, true] {
-        let mut fixture = Fixture::new();
-        fixture.agent.modify_state(|state| {
-            state.features.extend(is_supported.then(|| haptic_agent_api::FEATURE_CHUNKS.to_owned()));
-        });
-        fixture.deploy_all(&renders).await;
-        let [old, new] = renders.each_ref().map(|render| {
-            let file = &render.output.rendered.files[&map];
-            if is_supported { file.digest } else { Digest::compute(&file.content) }
-        });
-        let applies = fixture.agent.applies();
-        let sent =
-            applies.iter().flat_map(haptic_agent_api::ApplyManifest::listed_files).filter(|file| file.path == map);
-        let sent: Vec<_> = sent.map(|file| (file.digest, file.patch.map(|patch| patch.base))).collect();
-        assert_eq!(sent, [(old, None), (new, Some(old))]);
-    }
+    let mut fixture = Fixture::new();
+    fixture.deploy_all(&renders).await;
+
+    let [old, new] = renders.each_ref().map(|render| render.output.rendered.files[&map].digest);
+    let applies = fixture.agent.applies();
+    let sent = applies.iter().flat_map(haptic_agent_api::ApplyManifest::listed_files).filter(|file| file.path == map);
+    let sent: Vec<_> = sent.map(|file| (file.digest, file.patch.map(|patch| patch.base))).collect();
+    assert_eq!(sent, [(old, None), (new, Some(old))]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_agent_without_map_retain_replaces_a_sensitive_map_first() {
+async fn sensitive_map_loses_its_outdated_entries_first() {
     let [routes, keys] = ["maps/a.map", "maps/keys.map"].map(|path| FilePath::new(path).unwrap());
     let renders = [(1, "/a"), (2, "/b")].map(|(seq, key)| {
         let mut render = Render::clone(&with_map(seq, &routes, &[(key, true)]));
@@ -527,17 +493,10 @@ async fn an_agent_without_map_retain_replaces_a_sensitive_map_first() {
         plan.id = Plan::identify(&plan.files);
         Arc::new(render)
     });
-    for (is_supported, first) in
-        [(false, Op::MapReplace { map: keys.clone() }), (true, Op::MapRetain { map: keys.clone() })]
-    {
-        let mut fixture = Fixture::new();
-        fixture.agent.modify_state(|state| {
-            state.inventory.maps.extend([routes.clone(), keys.clone()]);
-            state.features.extend(is_supported.then(|| haptic_agent_api::FEATURE_MAP_RETAIN.to_owned()));
-        });
-        fixture.deploy_all(&renders).await;
-        assert_eq!(fixture.agent.applies()[1].ops.first(), Some(&first));
-    }
+    let mut fixture = Fixture::new();
+    fixture.agent.modify_state(|state| state.inventory.maps.extend([routes.clone(), keys.clone()]));
+    fixture.deploy_all(&renders).await;
+    assert_eq!(fixture.agent.applies()[1].ops.first(), Some(&Op::MapRetain { map: keys }));
 }
 
 /// Builds a render with a map of these keys, each with whether it is a guard.

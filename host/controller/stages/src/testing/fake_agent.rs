@@ -9,8 +9,7 @@ use std::{
 use bytes::Bytes;
 use haptic_agent_api::{
     API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, BackendTraffic, CheckTotals, Conflict,
-    ConflictReason, FEATURE_ENGINE_INTERFACE_2, FEATURE_ENGINE_INTERFACE_3, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH,
-    FailedCheck, HaproxyState, Inventory, Serving, Timing, Token, WorkerIdentity,
+    ConflictReason, FailedCheck, HaproxyState, Inventory, RequestEngine, Serving, Timing, Token, WorkerIdentity,
 };
 use haptic_model::{Digest, MinorVersion, Mode, ModuleCode, Plan, PlanId};
 use parking_lot::Mutex;
@@ -83,9 +82,7 @@ impl Default for FakeAgent {
 impl FakeAgent {
     pub fn new() -> Self {
         let state = AgentState {
-            features: [FEATURE_FILE_PATCH, FEATURE_FILE_DELTA, FEATURE_ENGINE_INTERFACE_2, FEATURE_ENGINE_INTERFACE_3]
-                .map(str::to_owned)
-                .into(),
+            features: haptic_agent_api::features(Some(&RequestEngine::LOADED)),
             api_version: API_VERSION,
             agent_version: "0".to_owned(),
             haproxy: Some(HaproxyState {
@@ -93,7 +90,8 @@ impl FakeAgent {
                 minor: MinorVersion::new(3, 2),
                 worker: WorkerIdentity { pid: 10, start_ticks: 1 },
             }),
-            request_engine: Some(haptic_agent_api::RequestEngine::Interface(haptic_haproxy::engine::INTERFACE)),
+            haproxy_binary: None,
+            request_engine: Some(RequestEngine::LOADED),
             token: Token::default(),
             applied_plan: None,
             running_plan: None,
@@ -339,7 +337,6 @@ impl Inner {
         let mut mode = Mode::Runtime;
         let mut error = None;
         match (manifest.mode, fault) {
-            (ApplyMode::RevertLkg, _) => unreachable!("only earlier controllers request a revert"),
             (ApplyMode::Reload, Some(Fault::RejectReload(output))) => {
                 (state.applied_plan, state.files) = before;
                 error = Some((*output).to_owned());
@@ -362,6 +359,9 @@ impl Inner {
         }
         if mode == Mode::Reload {
             self.history.clear();
+        }
+        if mode == Mode::Runtime && manifest.validated_plan == Some(manifest.plan_id) {
+            state.lkg_plan = manifest.validated_plan;
         }
         let result = ApplyResult {
             ok: error.is_none(),

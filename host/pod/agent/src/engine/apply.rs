@@ -26,7 +26,6 @@ pub(crate) struct ApplySummary {
     plan: PlanId,
     token: Token,
     correlation: Option<Arc<str>>,
-    mode: ApplyMode,
 }
 
 /// Maximum length of a correlation ID in a log line.
@@ -60,7 +59,6 @@ impl ApplySummary {
             plan: manifest.plan_id,
             token: manifest.token,
             correlation: manifest.correlation.as_deref().map(sanitize_correlation),
-            mode: effective_mode(manifest),
         }
     }
 
@@ -81,9 +79,6 @@ impl AgentTask {
         let mode = effective_mode(&manifest);
         self.fence(&manifest, mode)?;
         self.promote(manifest.validated_plan)?;
-        if mode == ApplyMode::RevertLkg {
-            return self.revert_to_lkg(&manifest).await;
-        }
 
         self.fence_delta(&manifest)?;
         if let Some(message) = self.restarts.blocks(manifest.plan_id) {
@@ -393,10 +388,9 @@ impl AgentTask {
 
     /// Logs the outcome of an apply with the controller's correlation ID, and updates the metrics.
     pub(crate) fn report_outcome(&self, summary: &ApplySummary, outcome: &Result<ApplyResult, ApplyRejection>) {
-        let ApplySummary { plan, token, correlation, mode } = summary;
-        // A revert lists no files.
-        let (files, file_bytes) =
-            if *mode == ApplyMode::RevertLkg { (0, 0) } else { (self.listing.files(), self.listing.bytes()) };
+        let ApplySummary { plan, token, correlation } = summary;
+        let files = self.listing.files();
+        let file_bytes = self.listing.bytes();
         let plan = plan.0.short();
         let correlation = correlation.as_deref();
         let epoch = token.leader_epoch;
@@ -423,41 +417,6 @@ impl AgentTask {
                     ApplyRejection::Invalid(reason) | ApplyRejection::Unavailable(reason) => reason,
                 };
                 info!(correlation, %plan, epoch, seq, reason, "not applied");
-            }
-        }
-    }
-
-    /// Handles the revert that controllers of earlier releases request.
-    async fn revert_to_lkg(&mut self, manifest: &ApplyManifest) -> Result<ApplyResult, ApplyError> {
-        let mut result = self.result(manifest);
-        self.record.token = self.record.token.max(manifest.token);
-        if self.record.lkg == self.record.applied || self.is_stopping() || !self.can_fall_back() {
-            self.save()?;
-            result.mode = Mode::Noop;
-            return Ok(self.finish(result, true));
-        }
-        self.restore_lkg()?;
-        let loading = Clock::now();
-        let loaded = self.load().await?;
-        result.timing.reload_us = micros(loading);
-        let applied = self.record.applied;
-        match loaded {
-            Ok(()) => {
-                self.update_old_workers().await;
-                self.commit_loaded(applied)?;
-                // The reload for the next valid plan must not wait for the minimum reload interval.
-                self.last_load = None;
-                result.mode = Mode::Reload;
-                result.inventory.clone_from(&self.inventory);
-                Ok(self.finish(result, true))
-            }
-            Err(LoadError { output, .. }) => {
-                // The worker still runs the rejected plan, which is no longer on disk.
-                self.record.running = None;
-                self.record.worker_ahead = true;
-                self.save()?;
-                result.error = Some(output);
-                Ok(self.finish(result, false))
             }
         }
     }

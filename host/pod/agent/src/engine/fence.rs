@@ -7,9 +7,6 @@ use crate::{ApplyRejection, engine::AgentTask, record::Step};
 
 /// Checks a request against the size limits, which do not depend on the agent's state.
 pub(crate) fn check_limits(manifest: &ApplyManifest) -> Result<(), String> {
-    if manifest.mode == ApplyMode::RevertLkg {
-        return Ok(());
-    }
     if manifest.ops.len() > MAX_OPS || manifest.in_place_ops.len() > MAX_OPS {
         return Err(format!("more than {MAX_OPS} operations; request a reload instead"));
     }
@@ -38,11 +35,7 @@ impl AgentTask {
             return Err(self.conflict(ConflictReason::StaleEpoch, message));
         }
         let applied = self.record.applied.map(|set| set.plan);
-        let expected = match mode {
-            ApplyMode::RevertLkg => Some(manifest.plan_id),
-            ApplyMode::Auto | ApplyMode::Reload => manifest.expected_plan,
-        };
-        match (expected, applied) {
+        match (manifest.expected_plan, applied) {
             (None, _) if mode == ApplyMode::Reload => {}
             (None, _) | (_, None) => {
                 let message =

@@ -1,9 +1,7 @@
 //! Requests that the fence rejects, and the guarantee that they write nothing.
 
 use bytes::Bytes;
-use haptic_agent_api::{
-    ApplyError, ApplyManifest, ApplyMode, Conflict, ConflictReason, FEATURE_FILE_PATCH, FilePatch, WorkerIdentity,
-};
+use haptic_agent_api::{ApplyError, ApplyManifest, ApplyMode, Conflict, ConflictReason, FilePatch, WorkerIdentity};
 use haptic_model::{Digest, FileKind, Mode, Op, PlanId};
 
 use crate::common::{Pod, Set, backend, echo, path};
@@ -113,7 +111,6 @@ async fn verification_detects_an_externally_modified_file() {
 #[ignore = "make test"]
 async fn applies_a_patch_and_requests_full_content_when_the_base_differs() {
     let (mut pod, set) = serving().await;
-    assert!(pod.state().await.features.iter().any(|feature| feature == FEATURE_FILE_PATCH));
     let set = set.with("note.txt", FileKind::General, "one two three");
     assert!(pod.run(&set, Vec::new()).await.ok);
 

@@ -10,6 +10,7 @@ use haptic_model::{Content, FileKind, Mode, Op};
 use crate::{
     common::{Pod, Set, path},
     crash::{assert_settled, ops, sets},
+    promotion::kill_worker,
 };
 
 /// Surrounds comments of so many kilobytes in the configuration with `mark`.
@@ -153,7 +154,7 @@ async fn patch_by_sha256_is_written_before_the_reload_that_follows_a_failed_oper
     assert_eq!(pod.client().apply(&manifest, &parts).await.unwrap().mode, Mode::Reload);
     pod.assert_on_disk(&new);
     assert_settled(&pod, &old, &new, "after the reload").await;
-    // An earlier controller lists an unchanged file by its SHA-256.
+    // An unchanged file may be listed by its SHA-256.
     let (mut manifest, _) = pod.manifest(&new, ApplyMode::Auto, Vec::new()).await;
     manifest.parts.clear();
     assert_eq!(pod.client().apply(&manifest, &[]).await.unwrap().mode, Mode::Noop);
@@ -176,9 +177,11 @@ async fn set_whose_backup_is_a_patch_can_become_the_last_known_good_one() {
     manifest.validated_plan = Some(sets[10].plan());
     manifest.parts = Vec::new();
     assert_eq!(pod.client().apply(&manifest, &[]).await.unwrap().lkg_plan, Some(sets[10].plan()));
-    manifest.mode = ApplyMode::RevertLkg;
-    manifest.validated_plan = None;
-    assert!(pod.client().apply(&manifest, &[]).await.unwrap().ok);
+
+    // The agent falls back once HAProxy has crashed after three restarts in a row.
+    for _ in 0..4 {
+        kill_worker(&pod).await;
+    }
     pod.until_state("the promoted set", |state| state.running_plan == Some(sets[10].plan())).await;
     pod.assert_on_disk(&sets[10]);
 }

@@ -208,7 +208,7 @@ async fn rejected_scheduled_reload_restores_the_running_set() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test"]
-async fn reverts_unvalidated_set_and_promotes_validated_set() {
+async fn promotes_only_a_validated_set() {
     let mut pod = Pod::new("3.4").await;
     let set = set_for(&pod).await;
     assert!(pod.reload(&set).await.ok);
@@ -217,11 +217,6 @@ async fn reverts_unvalidated_set_and_promotes_validated_set() {
     let noted = set.with("note.txt", FileKind::General, "only written");
     assert!(pod.run(&noted, Vec::new()).await.ok);
     assert_eq!(pod.state().await.lkg_plan, Some(set.plan()), "a change without a reload does not validate a plan");
-
-    let (manifest, _) = pod.manifest(&noted, ApplyMode::RevertLkg, Vec::new()).await;
-    let result = pod.client().apply(&manifest, &[]).await.unwrap();
-    assert!(result.ok && result.applied_plan == Some(set.plan()), "{result:?}");
-    pod.assert_on_disk(&set);
 
     let second = set.with("maps/hosts.map", FileKind::Map, "one.test be_one\ntwo.test be_one\n");
     assert!(pod.run(&second, vec![add("two.test")]).await.ok);

@@ -39,7 +39,7 @@ async fn apply_newest(pod: &mut Pod, last: &Set, text: &str) -> Set {
 }
 
 /// Kills the worker, and returns the state with the next one.
-async fn kill_worker(pod: &Pod) -> AgentState {
+pub(crate) async fn kill_worker(pod: &Pod) -> AgentState {
     kill(pod, pod.launch().adopt().await.unwrap().worker).await
 }
 
@@ -116,18 +116,6 @@ async fn crashes_count_if_the_watchdog_notices_them_first() {
     }
     assert!(!pod.reload(&newest).await.ok);
     assert_fell_back(&pod, &sets[7], &newest).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
-async fn revert_by_an_earlier_controller_keeps_the_newest_maps() {
-    let (mut pod, sets) = steady_change("3.4").await;
-    let newest = apply_newest(&mut pod, &sets[10], "").await;
-    let (mut manifest, _) = pod.manifest(&newest, ApplyMode::RevertLkg, Vec::new()).await;
-    manifest.validated_plan = Some(sets[9].plan());
-    manifest.parts = Vec::new();
-    assert!(pod.client().apply(&manifest, &[]).await.unwrap().ok);
-    assert_fell_back(&pod, &sets[9], &newest).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::MetadataExt as _, sync::LazyLock, time::Duration};
 
-use haptic_agent_api::{ENGINE_INTERFACE_FEATURES, RequestEngine};
+use haptic_agent_api::{RequestEngine, features};
 use haptic_haproxy::engine::{EngineModule, FILE_NAME, INTERFACE, SCRIPT_PATH};
 use haptic_model::FileKind;
 use haptic_test_support::modules;
@@ -16,7 +16,7 @@ static CORRUPT: EngineModule = EngineModule::new(&[0; 4096]);
 
 const SCRIPT: &str = r#"
 local engine = assert(package.loadlib(os.getenv("HAPTIC_REQUEST_ENGINE"), "luaopen_haptic_engine"))()
-core.register_fetches("interface", function() return tostring(engine.interface) end)
+core.register_fetches("interface", function() return engine.start_interface_3 and "3" end)
 "#;
 
 fn module(suffix: &[u8]) -> EngineModule {
@@ -56,9 +56,8 @@ async fn restart_reloads(pod: &mut Pod) -> bool {
 async fn worker_loads_the_module_also_after_its_file_was_removed() {
     for version in VERSIONS {
         let mut pod = pod_with_engine(version).await;
-        assert_eq!(pod.state().await.request_engine, Some(RequestEngine::Interface(INTERFACE)), "{version}");
-        let features = pod.state().await.features;
-        assert!(ENGINE_INTERFACE_FEATURES.iter().all(|(_, flag)| features.iter().any(|own| own == flag)), "{version}");
+        assert_eq!(pod.state().await.request_engine, Some(RequestEngine::LOADED), "{version}");
+        assert_eq!(pod.state().await.features, features(Some(&RequestEngine::LOADED)), "{version}");
         fs::remove_file(pod.path("r").join(FILE_NAME)).unwrap();
         assert!(pod.reload(&set(&pod)).await.ok, "{version}");
         assert_eq!(pod.get("any").await, INTERFACE.to_string(), "{version}");

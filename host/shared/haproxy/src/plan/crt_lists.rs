@@ -95,8 +95,6 @@ fn operations(
             if released.insert(certificate) {
                 deletes.push(Op::CrtListDel { list: list.clone(), certificate: certificate.clone() });
             }
-        } else if !input.baseline.deletes_crt_list_entries {
-            return Err(format!("an entry of {certificate} changed, which needs a newer agent to apply at run time"));
         } else if lines[&(certificate, &entry.sni)] > 1 {
             return Err(format!("two entries of {certificate} have the same names, so neither can be selected"));
         } else {

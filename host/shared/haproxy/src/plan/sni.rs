@@ -339,7 +339,6 @@ mod tests {
                 pending_deletes: &pending_deletes,
                 reload_pending: false,
                 pending: None,
-                deletes_crt_list_entries: true,
             };
             let certificates = moves.affected_certificates(
                 DiffInput { next: &plan, files: &files, old: &plan, baseline: &baseline },

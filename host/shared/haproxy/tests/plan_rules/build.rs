@@ -204,15 +204,7 @@ pub(crate) fn diff(next: &Built, baseline: &Baseline<'_>) -> Diff {
 /// Returns the baseline of a worker that runs `plan` and has nothing pending.
 pub(crate) fn settled<'a>(plan: &'a Plan, haproxy: MinorVersion, inventory: &'a Inventory) -> Baseline<'a> {
     static NONE: BTreeSet<String> = BTreeSet::new();
-    Baseline {
-        plan: Some(plan),
-        haproxy,
-        inventory,
-        pending_deletes: &NONE,
-        reload_pending: false,
-        pending: None,
-        deletes_crt_list_entries: true,
-    }
+    Baseline { plan: Some(plan), haproxy, inventory, pending_deletes: &NONE, reload_pending: false, pending: None }
 }
 
 fn crt_list_line(entry: &CrtListEntry) -> String {

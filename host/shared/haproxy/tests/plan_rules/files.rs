@@ -1,6 +1,6 @@
 //! Files that the configuration refers to, and operations that exceed the runtime API's limits.
 
-use haptic_haproxy::plan::{Baseline, Diff, Inventory};
+use haptic_haproxy::plan::{Diff, Inventory};
 use haptic_model::{MinorVersion, ReasonCode, Verdict};
 
 use crate::{
@@ -98,18 +98,6 @@ fn a_crt_list_entry_needs_its_ca_to_be_loaded() {
     let with = |options: &'static str| after(move |b| b.list.push(entry("ssl/b.pem", options, &["c.test"])));
     runtime(&with("ca-file ssl/ca.pem verify required"), &["list_add lists/l.list ssl/b.pem"]);
     reload(&with("ca-file ssl/other.pem verify required"), ReasonCode::CrtListNotLoaded, "ssl/other.pem");
-}
-
-#[test]
-fn older_agent_reloads_to_change_one_entry_of_a_remaining_certificate() {
-    let old = Build::sample().plan();
-    let loaded = inventory(&old);
-    let baseline = Baseline { deletes_crt_list_entries: false, ..settled(&old, MinorVersion::new(3, 0), &loaded) };
-    let mut next = Build::sample();
-    next.list[1].sni.push("c.test".into());
-    reload(&diff(&next.plan(), &baseline), ReasonCode::CrtListNotLoaded, "newer agent");
-    next.list.pop();
-    runtime(&diff(&next.plan(), &baseline), &["list_del lists/l.list ssl/b.pem"]);
 }
 
 #[test]

@@ -75,14 +75,6 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     assert!(checked.apply(ApplyMode::Reload, "    bogus\n").await?.rolled_back);
     checked.wait_for("a", 202).await;
 
-    // A revert keeps the acknowledged checks.
-    let (manifest, _) = checked.pod.manifest("", 1);
-    let revert = ApplyManifest { mode: ApplyMode::RevertLkg, plan_id: changed.plan_id, parts: Vec::new(), ..manifest };
-    let reverted = checked.pod.client().apply(&revert, &[]).await?;
-    assert_eq!((reverted.ok, reverted.mode, reverted.failed_checks.len()), (true, Mode::Reload, 3));
-    assert_ne!(reverted.applied_plan, Some(first.plan_id));
-    assert_eq!(checked.status("a").await, Some(202));
-
     signal(checked.host().context("no host runs")?, Signal::KILL)?;
     checked.pod.wait_for_metric("haptic_request_host_restarts_total", &[], 1).await;
     checked.wait_for("a", 202).await;

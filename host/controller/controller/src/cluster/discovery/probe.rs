@@ -4,7 +4,6 @@
 use std::{sync::Arc, time::Duration};
 
 use haptic_agent_api::ClientError;
-use haptic_haproxy::engine::EngineFailure;
 use haptic_model::MinorVersion;
 use haptic_stages::agent::{Agent, AgentError, StateQuery};
 use haptic_util::Backoff;
@@ -14,7 +13,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::cluster::discovery::candidate::Lifecycle;
+use crate::cluster::discovery::{candidate::Lifecycle, rejection::Rejection};
 
 /// Timeout for one probe. It exceeds the client's timeout for connecting, so that an unreachable agent is not mistaken
 /// for a busy one.
@@ -31,6 +30,7 @@ pub(super) struct AgentProbe {
     pub(super) number: u64,
     pub(super) agent: Arc<dyn Agent>,
     pub(super) lifecycle: Lifecycle,
+    pub(super) min_haproxy: Option<MinorVersion>,
     /// The requested round. It increases when all pods should be probed again.
     pub(super) requested_round: watch::Receiver<u64>,
     pub(super) results: mpsc::Sender<ProbeResult>,
@@ -48,12 +48,10 @@ pub(super) struct ProbeResult {
 /// The parts of an agent's state that discovery needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct AgentInfo {
-    pub(super) api_version: u32,
     pub(super) leader_epoch: u64,
     /// `None` while HAProxy is not running. The first apply starts it.
     pub(super) haproxy: Option<HaproxyVersion>,
-    /// Why the pod cannot load the request engine, or its newest interface.
-    pub(super) engine_failure: Option<EngineFailure>,
+    pub(super) rejection: Option<Rejection>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,8 +108,7 @@ impl AgentProbe {
         let state = timeout(PROBE_TIMEOUT, self.agent.state(StateQuery::Recorded)).await;
         let state = state.map_err(|_| ProbeError::TimedOut)?.map_err(ProbeError::Failed)?;
         Ok(AgentInfo {
-            api_version: state.api_version,
-            engine_failure: haptic_stages::engine::failure(&state),
+            rejection: Rejection::from_state(&state, self.min_haproxy),
             leader_epoch: state.token.leader_epoch,
             haproxy: state.haproxy.map(|haproxy| HaproxyVersion { minor: haproxy.minor, full: haproxy.version }),
         })

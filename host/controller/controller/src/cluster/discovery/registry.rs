@@ -6,18 +6,14 @@ use std::{
     time::Duration,
 };
 
-use haptic_agent_api::API_VERSION;
-use haptic_haproxy::version::OLDEST;
 use haptic_kubernetes::Update;
 use haptic_model::MinorVersion;
 use haptic_stages::{
     agent::Connect,
-    engine::{self, EngineFailure},
     pod::{Endpoint, Pod},
 };
 use haptic_status::fleet::RejectedPod;
 use haptic_store::{RawChange, RawObject};
-use thiserror::Error;
 use tokio::{
     sync::{mpsc, watch},
     task::{AbortHandle, JoinError, JoinSet},
@@ -27,7 +23,8 @@ use tokio::{
 use crate::cluster::discovery::{
     candidate::{Candidate, Lifecycle},
     metrics::{DiscoveryMetrics, RejectionReason},
-    probe::{AgentInfo, AgentProbe, HaproxyVersion, ProbeError, ProbeResult},
+    probe::{AgentInfo, AgentProbe, ProbeError, ProbeResult},
+    rejection::Rejection,
 };
 
 /// How long to wait for a pod's response before adding it to the fleet without an HAProxy version.
@@ -37,6 +34,7 @@ pub(super) struct PodRegistry {
     agent_port: u16,
     connect: Connect,
     metrics: DiscoveryMetrics,
+    min_haproxy: Option<MinorVersion>,
     requested_round: watch::Sender<u64>,
     results: mpsc::Sender<ProbeResult>,
     probes: JoinSet<()>,
@@ -64,23 +62,10 @@ enum PodState {
     TimedOut,
     Admitted {
         haproxy: Option<MinorVersion>,
-        engine_failure: Option<EngineFailure>,
     },
     Rejected(Rejection),
     /// The pod is terminating, and its agent is gone or runs no HAProxy. An apply must not start one.
     Stopped,
-}
-
-/// The reason a pod receives no configuration.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub(super) enum Rejection {
-    #[error("it runs HAProxy {0}, but haptic requires {OLDEST} or later; use a newer HAProxy image")]
-    OldHaproxy(String),
-    #[error(
-        "its agent uses API version {0}, but this controller uses {API_VERSION}; run the same release of agent and \
-         controller"
-    )]
-    OtherApi(u32),
 }
 
 // === impl PodRegistry ===
@@ -90,6 +75,7 @@ impl PodRegistry {
         agent_port: u16,
         connect: Connect,
         metrics: DiscoveryMetrics,
+        min_haproxy: Option<MinorVersion>,
         requested_round: watch::Sender<u64>,
         results: mpsc::Sender<ProbeResult>,
     ) -> Self {
@@ -97,6 +83,7 @@ impl PodRegistry {
             agent_port,
             connect,
             metrics,
+            min_haproxy,
             requested_round,
             results,
             probes: JoinSet::new(),
@@ -137,8 +124,10 @@ impl PodRegistry {
             Ok(info) => {
                 if let Some(rejection) = entry.admit_or_reject(&info) {
                     self.metrics.rejected(match rejection {
-                        Rejection::OldHaproxy(_) => RejectionReason::HaproxyVersion,
-                        Rejection::OtherApi(_) => RejectionReason::ApiVersion,
+                        Rejection::OldHaproxy(_) | Rejection::OldHaproxyForLibraries { .. } => {
+                            RejectionReason::HaproxyVersion
+                        }
+                        Rejection::OtherApi(_) | Rejection::OutdatedAgent(_) => RejectionReason::ApiVersion,
                     });
                 }
                 self.settled(&result.pod);
@@ -197,14 +186,6 @@ impl PodRegistry {
         terminating.map(|candidate| Endpoint::Tls(candidate.identity.agent)).collect()
     }
 
-    /// Describes the pods that lack a part of the request engine. One that has never responded does not count.
-    pub(super) fn without_engine(&self) -> Option<EngineFailure> {
-        engine::describe(self.pods.iter().filter_map(|(name, entry)| match &entry.state {
-            PodState::Admitted { engine_failure, .. } => Some((&**name, engine_failure.as_ref()?)),
-            _ => None,
-        }))
-    }
-
     /// Returns whether any pod is still pending.
     pub(super) fn is_waiting(&self) -> bool {
         self.pods.values().any(PodEntry::is_pending)
@@ -229,7 +210,7 @@ impl PodRegistry {
 
     /// Returns whether an admitted pod's HAProxy version is still unknown.
     pub(super) fn lacks_version(&self) -> bool {
-        self.pods.values().any(|entry| matches!(entry.state, PodState::Admitted { haproxy: None, .. }))
+        self.pods.values().any(|entry| matches!(entry.state, PodState::Admitted { haproxy: None }))
     }
 
     /// Reaps finished probe tasks and updates the gauges. A probe only finishes when it is aborted.
@@ -279,6 +260,7 @@ impl PodRegistry {
             number: self.next_probe_id,
             agent: (self.connect)(&Endpoint::Tls(candidate.identity.agent)),
             lifecycle: candidate.lifecycle,
+            min_haproxy: self.min_haproxy,
             requested_round: self.requested_round.subscribe(),
             results: self.results.clone(),
         };
@@ -317,7 +299,7 @@ impl PodEntry {
     /// Admits or rejects the pod. Returns the rejection if it is new.
     fn admit_or_reject(&mut self, info: &AgentInfo) -> Option<Rejection> {
         let name = &self.candidate.name;
-        match Rejection::from_info(info) {
+        match info.rejection.clone() {
             Some(rejection) => {
                 if matches!(&self.state, PodState::Rejected(entry) if *entry == rejection) {
                     return None;
@@ -328,7 +310,7 @@ impl PodEntry {
             }
             None => {
                 let before = match &self.state {
-                    PodState::Admitted { haproxy, .. } => *haproxy,
+                    PodState::Admitted { haproxy } => *haproxy,
                     _ => {
                         let haproxy = info.haproxy.as_ref().map_or("not running yet", |version| version.full.as_str());
                         tracing::info!(pod = %name, agent = %self.candidate.identity.agent, haproxy, "pod joined the fleet");
@@ -337,7 +319,7 @@ impl PodEntry {
                 };
                 // Keep the known version while HAProxy is down, because it restarts from the same image.
                 let haproxy = info.haproxy.as_ref().map(|version| version.minor).or(before);
-                self.state = PodState::Admitted { haproxy, engine_failure: info.engine_failure.clone() };
+                self.state = PodState::Admitted { haproxy };
                 None
             }
         }
@@ -361,23 +343,11 @@ impl PodEntry {
 
     fn pod(&self) -> Option<Pod> {
         let haproxy = match &self.state {
-            PodState::Admitted { haproxy, .. } => *haproxy,
+            PodState::Admitted { haproxy } => *haproxy,
             PodState::TimedOut => None,
             PodState::Pending { .. } | PodState::Rejected(_) | PodState::Stopped => return None,
         };
         let Candidate { name, identity, .. } = &self.candidate;
         Some(Pod { name: name.clone(), uid: identity.uid.clone(), endpoint: Endpoint::Tls(identity.agent), haproxy })
-    }
-}
-
-// === impl Rejection ===
-
-impl Rejection {
-    fn from_info(info: &AgentInfo) -> Option<Self> {
-        if info.api_version != API_VERSION {
-            return Some(Self::OtherApi(info.api_version));
-        }
-        let HaproxyVersion { minor, full } = info.haproxy.as_ref()?;
-        (*minor < OLDEST).then(|| Self::OldHaproxy(full.clone()))
     }
 }

@@ -2,10 +2,8 @@
 
 use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
-use haptic_agent_api::{API_VERSION, HaproxyState};
-use haptic_haproxy::engine::{EngineFailure, EnginePart};
+use haptic_agent_api::{API_VERSION, HaproxyState, RequestEngine, features};
 use haptic_kubernetes::{Effect, Jitter};
-use haptic_model::MinorVersion;
 use haptic_pipeline::testing::raw;
 use haptic_stages::{
     agent::{Agent, StateQuery},
@@ -50,6 +48,10 @@ struct World {
 
 impl World {
     async fn start() -> Self {
+        Self::with_min_haproxy(None).await
+    }
+
+    async fn with_min_haproxy(min_haproxy: Option<MinorVersion>) -> Self {
         let bus = EventBus::new();
         let events = bus.subscribe("test", &[EventKind::HAProxyPodsDiscovered]);
         bus.start();
@@ -64,7 +66,7 @@ impl World {
         let labels = BTreeMap::from([("app".to_owned(), "haproxy".to_owned())]);
         let source = SourceSettings::new(Jitter::new(|| 0.0));
         let metrics = DiscoveryMetrics::register(&mut registry);
-        let settings = DiscoverySettings::new("shop", &labels, PORT, source, metrics).unwrap();
+        let settings = DiscoverySettings::new("shop", &labels, PORT, source, metrics, min_haproxy).unwrap();
         // The client never connects, because the updates are scripted.
         let access = haptic_kubernetes::ClusterAccess::Plain { url: "http://127.0.0.1:1".to_owned() };
         let client = haptic_kubernetes::connect(&access, Duration::from_secs(1)).await.unwrap();
@@ -219,7 +221,7 @@ fn requires_valid_labels() {
     let settings = |labels: &[(&str, &str)]| {
         let labels = labels.iter().map(|(label, value)| ((*label).to_owned(), (*value).to_owned())).collect();
         let metrics = DiscoveryMetrics::register(&mut Registry::default());
-        DiscoverySettings::new("shop", &labels, PORT, SourceSettings::new(Jitter::new(|| 0.0)), metrics)
+        DiscoverySettings::new("shop", &labels, PORT, SourceSettings::new(Jitter::new(|| 0.0)), metrics, None)
     };
     let findings = settings(&[]).unwrap_err();
     assert!(findings[0].to_string().contains("matchLabels is empty"), "{findings:?}");
@@ -421,9 +423,9 @@ async fn unsupported_haproxy_or_api_version_is_rejected_once() {
 
 #[test]
 fn rejection_explains_the_fix() {
-    let old = registry::Rejection::OldHaproxy("2.8.9".to_owned());
-    assert_eq!(old.to_string(), "it runs HAProxy 2.8.9, but haptic requires 3.0 or later; use a newer HAProxy image");
-    let other = registry::Rejection::OtherApi(2).to_string();
+    let old = Rejection::OldHaproxy(MinorVersion::new(2, 8));
+    assert_eq!(old.to_string(), "it runs HAProxy 2.8, but haptic requires 3.0 or later; use a newer HAProxy image");
+    let other = Rejection::OtherApi(2).to_string();
     assert!(other.contains("run the same release of agent and controller"), "{other}");
 }
 
@@ -467,32 +469,49 @@ async fn stops_on_cancellation_or_when_the_bus_closes() {
     world.task.await.unwrap().unwrap();
 }
 
-#[tokio::test]
-async fn pods_without_the_request_engine_are_named_until_the_last_one_has_stopped() {
+#[tokio::test(start_paused = true)]
+async fn outdated_agent_is_rejected_but_one_whose_engine_does_not_load_is_admitted() {
     let mut world = World::start().await;
-    for old in [1, 2] {
-        world.agent(old).modify_state(|state| state.request_engine = None);
+    // This is the report of 0.4.0.
+    world.agent(1).modify_state(|state| state.features.retain(|feature| feature != "engine_interface_3"));
+    world.agent(2).modify_state(|state| {
+        state.haproxy = None;
+        state.request_engine = None;
+        state.features.clear();
+    });
+    for (last, version) in [(3, "0.5.0"), (4, "0.4.0")] {
+        world.agent(last).modify_state(|state| {
+            version.clone_into(&mut state.agent_version);
+            state.request_engine = Some(RequestEngine::Error("no Lua".to_owned()));
+            state.features = features(state.request_engine.as_ref());
+        });
     }
-    world.list(&[pod("old-a", 1), deleted(pod("old-b", 2)), pod("new", 3)]).await;
-    world.fleet.synced().wait_for(|synced| *synced).await.unwrap();
-    let named = world.fleet.without_engine.borrow().clone().unwrap().reason;
-    assert!(named.contains("pods old-a, old-b,") && !named.contains("new"), "{named}");
 
-    world.send_update(vec![gone("old-a")], false).await;
-    let is_only_terminating = |failure: &EngineFailure| failure.reason.contains("pod old-b,");
-    world.fleet.without_engine.wait_for(|pods| pods.as_ref().is_some_and(is_only_terminating)).await.unwrap();
-    world.agent(2).modify_state(|state| state.haproxy = None);
-    world.fleet.probe_all().completed().await;
-    assert_eq!(*world.fleet.without_engine.borrow(), None);
+    world.list(&[pod("a", 1), pod("b", 2), pod("c", 3), pod("d", 4)]).await;
+    assert_eq!(world.discovered().await, [known("c")]);
+    world.assert_unchanged().await;
+
+    let rejected = world.fleet.rejected().borrow().clone();
+    assert_eq!(rejected.iter().map(|pod| &*pod.name).collect::<Vec<_>>(), ["a", "b", "d"]);
+    assert!(rejected.iter().all(|pod| pod.reason.contains("0.5.0")), "{rejected:?}");
+    assert!(world.metrics().contains(r#"rejected_total{reason="api_version"} 3"#), "{}", world.metrics());
 }
 
-#[tokio::test]
-async fn terminating_pod_with_only_the_first_interface_is_named() {
-    let mut world = World::start().await;
-    world.agent(1).modify_state(|state| state.features.clear());
-    world.list(&[deleted(pod("old", 1)), pod("new", 2)]).await;
-    world.fleet.synced().wait_for(|synced| *synced).await.unwrap();
-    let failure = world.fleet.without_engine.wait_for(Option::is_some).await.unwrap().clone().unwrap();
-    assert!(failure.lacks(EnginePart::Interface(2)) && !failure.lacks(EnginePart::Module), "{failure:?}");
-    assert!(failure.reason.contains("pod old,"), "{failure:?}");
+#[tokio::test(start_paused = true)]
+async fn haproxy_that_is_too_old_for_the_libraries_is_rejected_also_before_its_start() {
+    let mut world = World::with_min_haproxy(Some(MinorVersion::new(3, 2))).await;
+    world.agent(1).modify_state(|state| state.haproxy = Some(haproxy(MinorVersion::new(3, 0))));
+    world.agent(2).modify_state(|state| {
+        state.haproxy = None;
+        state.haproxy_binary = Some(MinorVersion::new(3, 0));
+    });
+
+    world.list(&[pod("a", 1), pod("b", 2), pod("c", 3)]).await;
+    assert_eq!(world.discovered().await, [known("c")]);
+    world.assert_unchanged().await;
+
+    let rejected = world.fleet.rejected().borrow().clone();
+    assert_eq!(rejected.iter().map(|pod| &*pod.name).collect::<Vec<_>>(), ["a", "b"]);
+    assert!(rejected.iter().all(|pod| pod.reason.contains("libraries need 3.2")), "{rejected:?}");
+    assert!(world.metrics().contains(r#"rejected_total{reason="haproxy_version"} 2"#), "{}", world.metrics());
 }

@@ -57,6 +57,9 @@ pub(super) struct Checkpoint {
     pub(super) pod_labels: BTreeMap<String, String>,
     /// The minor versions of the fleet.
     pub(super) haproxy: BTreeSet<MinorVersion>,
+    /// The version that the libraries of the plan need.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) min_haproxy: Option<MinorVersion>,
     pub(super) check_timeout: Duration,
     pub(super) check_memory: u64,
 }

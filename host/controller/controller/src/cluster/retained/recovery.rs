@@ -7,7 +7,7 @@
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, FEATURE_REQUEST_HOST, ManifestFile};
+use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, ManifestFile};
 use haptic_config::ConfigCheckBudget;
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, ModuleCode, PlanId, RequestModules};
@@ -37,7 +37,7 @@ use crate::{
             watch::{ObservedConfig, default_lease_name},
         },
         context::ProcessContext,
-        discovery::{agent_address, decode_pod},
+        discovery::{Rejection, agent_address, decode_pod},
         retained::{
             head::{Checkpoint, Secrets},
             part_name,
@@ -305,12 +305,13 @@ async fn apply(
     files: &FileSet,
     modules: &RequestModules,
 ) -> Result<(), String> {
-    if checks::has_checks(files) && !state.features.iter().any(|feature| feature == FEATURE_REQUEST_HOST) {
-        return Err(checks::AGENT_TOO_OLD.to_owned());
+    if let Some(rejection) = Rejection::from_state(state, checkpoint.min_haproxy) {
+        return Err(rejection.to_string());
     }
-    if let Some(error) = engine::rejection(files, engine::failure(state).as_ref()) {
+    if let Some(error) = engine::rejection(files, engine::failure(state).as_deref()) {
         return Err(error);
     }
+
     let mut ordered: Vec<_> = files.values().collect();
     ordered.sort_by_key(|file| file.path.as_str() == CONFIG_PATH);
     let listed = ordered.iter().map(|file| ManifestFile {

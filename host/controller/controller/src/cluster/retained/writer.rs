@@ -276,6 +276,7 @@ impl Writer {
             binds: plan.binds.iter().map(|bind| BindAddress { address: bind.address, port: bind.port }).collect(),
             pod_labels: state.settings.pod_labels.clone(),
             haproxy: state.haproxy.clone(),
+            min_haproxy: state.settings.min_haproxy,
             check_timeout: state.settings.check_budget.time,
             check_memory: state.settings.check_budget.memory,
         };
@@ -295,6 +296,7 @@ impl Cache {
             checkpoint.plan == settled.plan.id
                 && self.parts.starts_with(&[checkpoint.parts.as_slice(), &checkpoint.module_parts].concat())
                 && (&checkpoint.pod_labels, &checkpoint.haproxy) == (&state.settings.pod_labels, &state.haproxy)
+                && checkpoint.min_haproxy == state.settings.min_haproxy
         })
     }
 }

@@ -4,15 +4,24 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn between(old: &[u8], new: &[u8], ranges: Ranges) -> Option<Patch> {
+fn between(old: &[u8], new: &[u8]) -> Option<Patch> {
     let [old, new] = [old, new].map(|text| Content::from(Bytes::copy_from_slice(text)));
-    patch(old.digest(), &old, &new, ranges)
+    patch(old.digest(), &old, &new)
 }
 
-fn patched(old: &[u8], patch: &FilePatch, part: &[u8]) -> Vec<u8> {
-    let offset = usize::try_from(patch.offset).unwrap();
-    let rest = offset + usize::try_from(patch.replaced).unwrap();
-    [&old[..offset], part, &old[rest..]].concat()
+fn patched(old: &[u8], patch: &Patch) -> Vec<u8> {
+    let FilePatch { offset, replaced, length, .. } = patch.first;
+    let mut new = Vec::new();
+    let mut position = 0;
+    let mut part = &patch.part[..];
+    for range in [PatchRange { offset, replaced, length }].iter().chain(&patch.further_ranges) {
+        let start = usize::try_from(range.offset).unwrap();
+        new.extend_from_slice(&old[position..start]);
+        new.extend_from_slice(part.split_off(..usize::try_from(range.length).unwrap()).unwrap());
+        position = start + usize::try_from(range.replaced).unwrap();
+    }
+    new.extend_from_slice(&old[position..]);
+    new
 }
 
 #[test]
@@ -22,29 +31,28 @@ fn sends_only_the_changed_bytes() {
     };
     let old = text(8080);
     let new = text(8081);
-    let Patch { first: patch, part, .. } = between(old.as_bytes(), new.as_bytes(), Ranges::One).unwrap();
-    assert_eq!((&*part, patch.replaced), (&b"1"[..], 1));
-    assert_eq!(patched(old.as_bytes(), &patch, &part), new.as_bytes());
+    let patch = between(old.as_bytes(), new.as_bytes()).unwrap();
+    assert_eq!((&*patch.part, patch.first.replaced), (&b"1"[..], 1));
+    assert_eq!(patched(old.as_bytes(), &patch), new.as_bytes());
 }
 
 #[test]
 fn sends_whole_file_when_most_of_it_differs() {
-    assert!(between(b"one\n", b"two\n", Ranges::Many).is_none());
-    assert!(between(b"", b"new", Ranges::Many).is_none());
+    assert!(between(b"one\n", b"two\n").is_none());
+    assert!(between(b"", b"new").is_none());
 }
 
 #[test]
-fn distant_changes_are_one_range_only_for_an_older_agent() {
+fn distant_changes_are_separate_ranges() {
     let text = |port: &'static str| {
         let port = |number| if [9_000, 15_000].contains(&number) { port } else { "" };
         (0..20_000).map(|n| format!("  server s{n} 10.0.0.1:80{}\n", port(n))).collect::<String>()
     };
     let old = text("");
     let new = text("81");
-    let many = between(old.as_bytes(), new.as_bytes(), Ranges::Many).unwrap();
+    let many = between(old.as_bytes(), new.as_bytes()).unwrap();
     assert_eq!((&*many.part, many.further_ranges.len()), (&b"8181"[..], 1));
-    let one = between(old.as_bytes(), new.as_bytes(), Ranges::One).unwrap();
-    assert!(one.further_ranges.is_empty() && patched(old.as_bytes(), &one.first, &one.part) == new.as_bytes());
+    assert!(patched(old.as_bytes(), &many) == new.as_bytes());
 }
 
 proptest! {
@@ -57,8 +65,8 @@ proptest! {
     ) {
         let old = [&*start, &old, &end].concat();
         let new = [&*start, &new, &end].concat();
-        if let Some(Patch { first: patch, part, .. }) = between(&old, &new, Ranges::One) {
-            prop_assert_eq!(patched(&old, &patch, &part), new);
+        if let Some(patch) = between(&old, &new) {
+            prop_assert_eq!(patched(&old, &patch), new);
         }
     }
 }

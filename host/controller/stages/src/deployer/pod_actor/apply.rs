@@ -16,12 +16,11 @@ use crate::{
         inbox::Assignment,
         pod_actor::{
             DeployError, POLL_INTERVAL, PodActor, bind_records,
-            promotion::{Promotion, validated_plan},
+            promotion::validated_plan,
             state::{Failure, PodEvent},
         },
         request::{self, ApplyInputs},
     },
-    engine,
     pod::{ApplyTiming, PodOutcome, PodReport},
 };
 
@@ -50,9 +49,7 @@ impl PodActor {
             report.diff = started.elapsed();
             report.timing = Some(ApplyTiming { diff_started: started, apply_started: None, agent: Timing::default() });
             report.verdict = Some(decision.verdict);
-            report.error = (has_checks && !baseline.supports_checks())
-                .then(|| checks::AGENT_TOO_OLD.to_owned())
-                .or_else(|| engine::rejection(&render.output.rendered.files, baseline.engine_failure.as_ref()));
+            report.error = baseline.rejection(&render.output.rendered.files);
             if report.error.is_some() {
                 return Err(DeployError::Failed { report: Box::new(report), failure: Failure::Transient });
             }
@@ -82,7 +79,6 @@ impl PodActor {
                 validated,
                 missing: &missing,
             };
-            let promotion = Promotion::between(validated, baseline);
             let (manifest, parts) = request::apply(&inputs, decision, baseline);
             let started = Instant::now();
             let response = if has_checks {
@@ -96,7 +92,7 @@ impl PodActor {
             }
             match response.map_err(|error| failed(&report, &error))? {
                 ApplyResponse::Processed(result) => {
-                    self.sent_promotion = promotion;
+                    self.sent_promotion = validated;
                     return self.handle_result(report, assignment, *result, &tracked);
                 }
                 ApplyResponse::Conflict(conflict) => missing = self.conflict(*conflict)?.into_iter().collect(),
@@ -132,7 +128,7 @@ impl PodActor {
             return Err(DeployError::Failed { report: Box::new(report), failure: Failure::RejectedByHaproxy });
         }
         let baseline = self.baseline.as_mut().expect("an apply requires a baseline");
-        baseline.acknowledge(&render.output.rendered, &result, tracked);
+        baseline.acknowledge(plan, &result, tracked);
         baseline.epoch = token.leader_epoch;
         self.drift = Drift::default();
         // If this apply started HAProxy, the agent can now report its version.

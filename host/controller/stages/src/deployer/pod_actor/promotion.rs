@@ -12,24 +12,14 @@ use crate::{
     },
 };
 
-/// A validated plan, and whether it was the applied plan when the agent received it. Older agents promote only the
-/// applied plan, so the same plan is offered again once it is applied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Promotion {
-    plan: PlanId,
-    is_applied: bool,
-}
-
-// === impl PodActor ===
-
 impl PodActor {
-    /// Returns the promotion that the agent has not received yet.
-    fn due_promotion(&self) -> Option<Promotion> {
+    /// Returns the validated plan that the agent has not received yet.
+    fn due_promotion(&self) -> Option<PlanId> {
         let (baseline, _) = self.baseline.as_ref().zip(self.state.last())?;
-        let promotion = Promotion::between(validated_plan(self.state.validated(), baseline), baseline)?;
-        let was_run = promotion.is_applied || self.state.ran_validated();
-        let is_new = baseline.last_known_good != Some(promotion.plan) && self.sent_promotion != Some(promotion);
-        (was_run && is_new && !baseline.reload_pending).then_some(promotion)
+        let plan = validated_plan(self.state.validated(), baseline)?;
+        let was_run = baseline.applied == Some(plan) || self.state.ran_validated();
+        let is_new = baseline.last_known_good != Some(plan) && self.sent_promotion != Some(plan);
+        (was_run && is_new && !baseline.reload_pending).then_some(plan)
     }
 
     pub(super) fn schedule_promotion(&mut self) {
@@ -40,12 +30,12 @@ impl PodActor {
 
     /// Sends the promotion in a no-op apply, for when no other apply is queued to carry it.
     pub(super) async fn send_promotion(&mut self) {
-        let Some(promotion) = self.due_promotion() else { return };
+        let Some(plan) = self.due_promotion() else { return };
         let (Some(baseline), Some(last)) = (&mut self.baseline, self.state.last()) else { return };
         let Some(document) = baseline.plans().find(|document| Some(document.id) == baseline.applied) else { return };
-        let manifest = request::unchanged(document, baseline, last.token, Some(promotion.plan));
+        let manifest = request::unchanged(document, baseline, last.token, Some(plan));
         let is_delta = manifest.delta.is_some();
-        self.sent_promotion = Some(promotion);
+        self.sent_promotion = Some(plan);
         match self.agent.apply(manifest, Vec::new()).await {
             Ok(ApplyResponse::Processed(result)) if result.ok && result.mode != Mode::Scheduled => {
                 baseline.last_known_good = result.lkg_plan.or(baseline.last_known_good);
@@ -61,14 +51,6 @@ impl PodActor {
                 self.invalidate_baseline();
             }
         }
-    }
-}
-
-// === impl Promotion ===
-
-impl Promotion {
-    pub(super) fn between(validated: Option<PlanId>, baseline: &PodBaseline) -> Option<Self> {
-        Some(Self { plan: validated?, is_applied: baseline.applied == validated })
     }
 }
 
