@@ -257,7 +257,7 @@ metrics:
   haproxy:
     enabled: true
     port: 8404
-    perServer: null
+    perServer: false
   serviceMonitor:
     enabled: false
     namespace: ""

@@ -25,7 +25,7 @@
 {{- without $library.spec.requires.libraries "base" "ingress" | toYaml -}}
 {{- end -}}
 
-{{- /* The enabled libraries of the chart, as a list of objects. */ -}}
+{{- /* The enabled libraries, as a list of objects. The controller has its own copy, so these only determine RBAC and the webhook. */ -}}
 {{- define "haptic.libraries" -}}
 libraries:
 {{- range include "haptic.libraryNames" . | fromYamlArray }}
@@ -35,6 +35,18 @@ libraries:
 {{- end }}
 {{- list ($text | fromYaml) | toYaml | nindent 0 }}
 {{- end }}
+{{- end -}}
+
+{{- /* Fails if the pods' HAProxy is too old for the bundled libraries. The controller would reject every pod. */ -}}
+{{- define "haptic.checkHaproxyVersion" -}}
+{{- $names := include "haptic.libraryNames" . | fromYamlArray -}}
+{{- range .Values.config.libraryRefs -}}
+{{- if .bundled -}}{{- $names = append $names .name -}}{{- end -}}
+{{- end -}}
+{{- $names = without $names "service-servers" -}}
+{{- if and $names (semverCompare "<3.2" .Values.haproxy.version) -}}
+{{- fail (printf "haproxy.version: the library `%s` needs HAProxy 3.2 or later, not %s; set haproxy.version to \"3.4\" or \"3.2\". In a running release, do that with its installed chart first" (first $names) .Values.haproxy.version) -}}
+{{- end -}}
 {{- end -}}
 
 {{- /*
@@ -73,10 +85,10 @@ namespaces whose Secrets the controller reads, so that a release that is limited
 {{- end -}}
 {{- with include "haptic.configMapWatch" . | fromYaml -}}{{- $_ := set $watched "configmaps" . -}}{{- end -}}
 {{- with include "haptic.namespaceWatch" . | fromYaml -}}{{- $_ := set $watched "namespaces" . -}}{{- end -}}
-{{- /* A user's library may be an older copy of `ingress`, to which the controller adds this watch. */ -}}
-{{- if and $watched.ingresses .Values.config.libraryRefs (not $watched.haptic_routepolicies) -}}
-{{- $ingress := .Files.Get "libraries/ingress.yaml" | fromYaml -}}
-{{- $_ := set $watched "haptic_routepolicies" $ingress.spec.watchedResources.haptic_routepolicies -}}
+{{- range .Values.config.libraryRefs -}}
+{{- if and (eq .name "ingress") $watched.ingresses (not $watched.haptic_routepolicies) -}}
+{{- fail "config.watchedResources.haptic_routepolicies: the library `ingress` in config.libraryRefs needs access to RoutePolicies; copy this watch from `haptic library show ingress`, or list `ingress` in libraries instead" -}}
+{{- end -}}
 {{- end -}}
 {{- /* RoutePolicies are watched only where their targets are, so that a release that is limited to namespaces stays so. */ -}}
 {{- if and $watched.haptic_routepolicies (not (.Values.config.watchedResources).haptic_routepolicies) -}}
@@ -155,16 +167,9 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- if has "ssl" .Values.libraries -}}
 {{- $_ := set $own "https_port" (.Values.haproxy.ports.https | int) -}}
 {{- end -}}
-{{- /* An installation from before 0.3.0 keeps its old TLS clients until the operator decides. */ -}}
-{{- if and .Release.IsUpgrade (has "ssl" .Values.libraries) (not (hasKey $given "legacy_tls_ciphers")) -}}
-{{- $live := lookup "haptic.rs/v1alpha1" "HAProxyTemplateConfig" .Release.Namespace (include "haptic.fullname" .) -}}
-{{- if or (regexMatch `-0\.[12]\.` (dig "metadata" "labels" "helm.sh/chart" "" $live)) (dig "spec" "extraContext" "legacy_tls_ciphers" false $live) -}}
-{{- $_ := set $own "legacy_tls_ciphers" true -}}
-{{- end -}}
-{{- end -}}
 {{- if .Values.metrics.haproxy.enabled -}}
 {{- $_ := set $own "metrics_port" (.Values.metrics.haproxy.port | int) -}}
-{{- if not (include "haptic.hasServerMetrics" .) -}}{{- $_ := set $own "metrics_per_server" false -}}{{- end -}}
+{{- if not .Values.metrics.haproxy.perServer -}}{{- $_ := set $own "metrics_per_server" false -}}{{- end -}}
 {{- end -}}
 {{- $_ := set $own "public_https_port" (include "haptic.publicHttpsPort" . | int) -}}
 {{- if and (kindIs "map" $given.http3) (hasKey $given.http3 "enabled") -}}
@@ -208,7 +213,7 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- $_ := set $spec "credentialsSecretRef" (dict "name" (include "haptic.secrets" . | fromYaml).controller) -}}
 {{- $refs := list -}}
 {{- range (include "haptic.libraries" . | fromYaml).libraries -}}
-{{- $refs = append $refs (dict "name" .metadata.name "revision" .spec.revision) -}}
+{{- $refs = append $refs (dict "name" .metadata.name "bundled" true) -}}
 {{- end -}}
 {{- with concat $refs ($spec.libraryRefs | default list) -}}{{- $_ := set $spec "libraryRefs" . -}}{{- end -}}
 {{- $_ := set $spec "extraContext" (include "haptic.extraContext" . | fromYaml) -}}
@@ -246,9 +251,7 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- /* Controller settings that other objects in the chart depend on. */ -}}
 {{- $controller := $spec.controller | default dict -}}
 {{- $election := $controller.leaderElection | default dict -}}
-{{- /* The CRD's defaults. Without them, an existing object would keep those that an earlier release has stored in it. */ -}}
-{{- $timings := dict "leaseDuration" "12s" "renewDeadline" "8s" "retryPeriod" "2s" -}}
-{{- $_ := set $controller "leaderElection" (merge $election (dict "leaseName" (include "haptic.leaseName" .)) $timings) -}}
+{{- $_ := set $controller "leaderElection" (merge $election (dict "leaseName" (include "haptic.leaseName" .))) -}}
 {{- if and .Values.haproxy.service.enabled .Values.ingressStatus.fromService -}}
 {{- $status := $controller.ingressStatus | default dict -}}
 {{- $_ := set $controller "ingressStatus" (merge $status (dict "publishService" (dict "name" (printf "%s-haproxy" $fullname)))) -}}
@@ -275,16 +278,6 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- end -}}
 {{- $_ := set (last .) "haproxyPod" (merge ((last .).haproxyPod | default dict) (dict "ports" $ports)) -}}
 {{- end -}}
-{{- end -}}
-
-{{- /* Renders "true" if a scrape has series for each server. Unless the value is set, an upgrade changes nothing. */ -}}
-{{- define "haptic.hasServerMetrics" -}}
-{{- $value := .Values.metrics.haproxy.perServer -}}
-{{- if and .Release.IsUpgrade (not (kindIs "bool" $value)) -}}
-{{- $live := lookup "haptic.rs/v1alpha1" "HAProxyTemplateConfig" .Release.Namespace (include "haptic.fullname" .) -}}
-{{- $value = dig "spec" "extraContext" "metrics_per_server" true $live -}}
-{{- end -}}
-{{- if $value -}}true{{- end -}}
 {{- end -}}
 
 {{- define "haptic.leaseName" -}}

@@ -72,23 +72,12 @@ and its network. Names, addresses and protocols belong to one Service, so they a
 {{- end -}}
 
 {{- /*
-Renders "true" if Gateways get load balancers although the Ingresses have none, and the type may be a default:
-`--reuse-values` carries over the defaults of a chart that had LoadBalancer as the type, and no value `inherit`.
+Fails if Gateways get load balancers although the Ingresses have none, unless the values have `inherit`. With
+`--reuse-values`, they can lack it and have a type that the operator never chose.
 */ -}}
-{{- define "haptic.hasReusedBalancerType" -}}
+{{- define "haptic.checkBalancerType" -}}
 {{- $own := .Values.gateway.service -}}
 {{- if and $own.enabled (not (hasKey $own "inherit")) (eq ($own.type | default "") "LoadBalancer") (include "haptic.internalServiceType" .) -}}
-true
-{{- end -}}
-{{- end -}}
-
-{{- /* Fails an upgrade that enables the Gateways' Services with such a type. */ -}}
-{{- define "haptic.checkReusedBalancerType" -}}
-{{- if include "haptic.hasReusedBalancerType" . -}}
-{{- with lookup "haptic.rs/v1alpha1" "HAProxyTemplateConfig" .Release.Namespace (include "haptic.fullname" .) -}}
-{{- if not (dig "spec" "extraContext" "gateway_services" "enabled" false .) -}}
-{{- fail (printf "gateway.service.type: each Gateway would get a load balancer that may be public, although the Ingresses have no public one; set gateway.service.type=%s, or confirm with gateway.service.inherit=false" (include "haptic.internalServiceType" $)) -}}
-{{- end -}}
-{{- end -}}
+{{- fail "gateway.service.type: each new Gateway would get a load balancer that may be public, although the Ingresses have no public one; set gateway.service.type=\"\" to keep them internal, or confirm the type with gateway.service.inherit=true. Existing load balancers stay in both cases" -}}
 {{- end -}}
 {{- end -}}

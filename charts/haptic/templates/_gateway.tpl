@@ -39,7 +39,7 @@
 {{- if and .Values.gateway.shared (hasKey $given "shared_gateways") -}}
 {{- fail "config.extraContext.shared_gateways: gateway.shared sets it too; remove one of them" -}}
 {{- end -}}
-{{- include "haptic.checkReusedBalancerType" . -}}
+{{- include "haptic.checkBalancerType" . -}}
 gateway_controller: {{ .Values.gateway.controller | quote }}
 gateway_services:
   enabled: {{ $service.enabled }}

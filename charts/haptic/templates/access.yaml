@@ -50,8 +50,7 @@ subjects:
     name: {{ $account }}
     namespace: {{ $.Release.Namespace }}
 {{- end }}
-{{- /* `--reuse-values` lacks the value after an upgrade from an older chart. */}}
-{{- if ne (toString .Values.rbac.aggregate) "false" }}
+{{- if .Values.rbac.aggregate }}
 {{- $read := list "get" "list" "watch" }}
 {{- range $role, $verbs := dict "view" $read "edit" (concat $read (list "create" "delete" "deletecollection" "patch" "update")) }}
 ---

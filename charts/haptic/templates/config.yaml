@@ -1,11 +1,6 @@
 {{- $fullname := include "haptic.fullname" . }}
 {{- include "haptic.checkUpgrade" . }}
-{{- range (include "haptic.libraries" . | fromYaml).libraries }}
----
-{{- $_ := set .metadata "namespace" $.Release.Namespace }}
-{{- $_ := merge .metadata (include "haptic.metadata" (list $ "controller") | fromYaml) }}
-{{ toYaml . }}
-{{- end }}
+{{- include "haptic.checkHaproxyVersion" . }}
 {{- range $name, $spec := include "haptic.plugins" . | fromYaml }}
 ---
 apiVersion: haptic.rs/v1alpha1

@@ -23,10 +23,6 @@ spec:
     - ports:
         {{- $webhook := dict "name" "webhook" "port" .Values.webhook.port }}
         {{- include "haptic.policyPorts" (list $controller (list $webhook)) | trim | nindent 8 }}
-        {{- if eq (int .Values.webhook.port) 10250 }}
-        # The default of the previous release, whose controllers still run during an upgrade.
-        - {port: 9443, protocol: TCP}
-        {{- end }}
     {{- end }}
     {{- if .Values.metrics.controller.enabled }}
     - ports:

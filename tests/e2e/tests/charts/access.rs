@@ -1,12 +1,11 @@
 //! Checks that the chart's RBAC rules match the output of `haptic rbac` for the rendered configuration, and that its
 //! webhook rules match the output of `haptic webhook-configuration`.
 
-use std::{collections::BTreeSet, fs, process::Command};
+use std::{collections::BTreeSet, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::binary;
-use haptic_test_support::releases;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::{
     cases::{Case, write_configuration},
@@ -111,27 +110,6 @@ fn roles_match_haptic_rbac_and_have_no_wildcards() -> Result<()> {
         assert_eq!(found, grants(&needed), "{}", case.name);
         assert_eq!(bindings(&rendered), bindings(&needed), "{}", case.name);
         assert!(found.iter().all(|grant| grant.iter().all(|part| part != "*")), "{}: {found:?}", case.name);
-    }
-    Ok(())
-}
-
-#[test]
-#[ignore = "make test-cluster"]
-fn roles_cover_the_watch_that_an_older_copy_of_ingress_gets() -> Result<()> {
-    let copy = documents(&fs::read_to_string(releases::fixture("735fefbb", "libraries/ingress.yaml"))?)?.remove(0);
-    let values = tempfile::NamedTempFile::new().context("create a temporary file")?;
-    for namespaces in [json!([]), json!(["shop"])] {
-        let mut watched = copy["spec"]["watchedResources"].clone();
-        watched["ingresses"]["namespaces"] = namespaces;
-        let config = json!({ "libraryRefs": [{ "name": "ingress" }], "watchedResources": watched });
-        let given = json!({ "libraries": ["base", "ssl"], "rbac": { "aggregate": false }, "config": config });
-        fs::write(values.path(), given.to_string()).context("write values")?;
-        let mut rendered = Helm::three()?.render(values.path())?;
-        rendered.push(copy.clone());
-        let own = |object: &&Value| object["kind"] == "RoleBinding" && object["metadata"]["namespace"] == NAMESPACE;
-        let needed = grants(&rbac(&rendered, rendered.iter().find(own).context("no RoleBinding was rendered")?)?);
-        assert!(needed.iter().any(|grant| grant[2] == "routepolicies"), "{needed:?}");
-        assert_eq!(grants(&rendered), needed);
     }
     Ok(())
 }

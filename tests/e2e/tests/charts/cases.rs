@@ -63,11 +63,10 @@ pub(crate) fn write_configuration(objects: &[Value], directory: &Path) -> Result
     Ok(())
 }
 
-/// Replaces the content of libraries, alerts and dashboards with a placeholder. Other tests cover their source files.
+/// Replaces the content of alerts and dashboards with a placeholder. Other tests cover their source files.
 fn without_files(objects: Vec<Value>) -> Vec<Value> {
     let shorten = |mut object: Value| {
         match object["kind"].as_str() {
-            Some("HAProxyTemplateLibrary") => object["spec"] = "see charts/libraries".into(),
             Some("PrometheusRule") => object["spec"] = "see charts/haptic/alerts".into(),
             Some("ConfigMap") => object["data"] = "see charts/haptic/dashboards".into(),
             _ => {}
@@ -125,13 +124,13 @@ fn differences(defaults: &[Value], rendered: &[Value]) -> Result<String> {
 
 #[test]
 #[ignore = "make test-cluster"]
-fn rendered_configuration_is_valid_on_every_haproxy_version() -> Result<()> {
+fn rendered_configuration_is_valid_on_each_haproxy_that_the_libraries_support() -> Result<()> {
     let helm = Helm::three()?;
     for case in Case::all()? {
         let directory = tempfile::tempdir().context("create a temporary directory")?;
         write_configuration(&helm.render(&case.values())?, directory.path())?;
         let is_repeated = case.name == "defaults" || haptic_e2e::is_long_run();
-        for haproxy in builds(if is_repeated { &["3.0", "3.2", "3.4"] } else { &["3.4"] }) {
+        for haproxy in builds(if is_repeated { &["3.2", "3.4"] } else { &["3.4"] }) {
             let mut command = Command::new(binary());
             command.args(["validate", "--standalone"]).arg(directory.path()).arg("--haproxy").arg(&haproxy.path);
             let output = command.output().context("run haptic validate")?;
@@ -174,18 +173,23 @@ fn alerts_fire_as_their_cases_expect() -> Result<()> {
 
 #[test]
 #[ignore = "make test-cluster"]
-fn chart_sets_the_lease_timings_that_the_crd_has_as_defaults() -> Result<()> {
-    let definition = documents(&fs::read_to_string(root().join("crds/haptic.rs_haproxytemplateconfigs.yaml"))?)?;
-    let spec = &definition[0]["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
-    let fields = &spec["properties"]["controller"]["properties"]["leaderElection"]["properties"];
-    let rendered = Helm::four()?.render(&Case::named("defaults").values())?;
-    let config = rendered.iter().find(|object| object["kind"] == "HAProxyTemplateConfig");
-    let election = &config.context("no HAProxyTemplateConfig was rendered")?["spec"]["controller"]["leaderElection"];
-    for field in ["leaseDuration", "renewDeadline", "retryPeriod"] {
-        assert!(fields[field]["default"].is_string(), "the CRD has no default for {field}");
-        assert_eq!(election[field], fields[field]["default"], "{field}");
-    }
+fn an_upgrade_gets_the_settings_of_a_new_release() -> Result<()> {
+    let helm = Helm::four()?;
+    let settings = |flags: &[&str]| -> Result<Value> {
+        let rendered = helm.render_with(&Case::named("defaults").values(), flags)?;
+        let config = rendered.iter().find(|object| object["kind"] == "HAProxyTemplateConfig");
+        Ok(config.context("no HAProxyTemplateConfig was rendered")?["spec"]["extraContext"].clone())
+    };
+    assert_eq!(settings(&["--is-upgrade"])?, settings(&[])?);
     Ok(())
+}
+
+#[test]
+#[ignore = "make test-cluster"]
+fn an_own_configuration_may_use_haproxy_3_0() -> Result<()> {
+    let values = "haproxy.version=3.0,libraries={service-servers},config.haproxyConfig.template=global";
+    let flags = ["--set", values, "--set", "metrics.haproxy.enabled=false,webhook.enabled=false"];
+    Helm::four()?.render_with(&Case::named("defaults").values(), &flags).map(drop)
 }
 
 #[test]
@@ -233,6 +237,20 @@ fn values_select_the_annotation_libraries_and_their_plugin() -> Result<()> {
 
 #[test]
 #[ignore = "make test-cluster"]
+fn chart_uses_the_libraries_of_the_controller() -> Result<()> {
+    let rendered = Helm::four()?.render(&Case::named("annotations").values())?;
+    assert!(rendered.iter().all(|object| object["kind"] != "HAProxyTemplateLibrary"));
+
+    let config = rendered.iter().find(|object| object["kind"] == "HAProxyTemplateConfig");
+    let references = &config.context("no HAProxyTemplateConfig was rendered")?["spec"]["libraryRefs"];
+    for reference in references.as_array().context("the configuration has no libraries")? {
+        assert_eq!(*reference, serde_json::json!({ "name": reference["name"], "bundled": true }));
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-cluster"]
 fn helm_does_not_evaluate_template_text() -> Result<()> {
     let values = tempfile::NamedTempFile::new().context("create a temporary file")?;
     let text = "{{ hook(\"x\") }} {% if a %} {{- include \"haptic.fullname\" . }} %[src] ${HOME} \\ \"'\n";
@@ -261,7 +279,7 @@ fn normalize_numbers(value: Value) -> Value {
 
 #[test]
 #[ignore = "make test-cluster"]
-fn charts_contain_the_current_crds_and_libraries() -> Result<()> {
+fn crd_chart_contains_the_current_crds() -> Result<()> {
     let read = |directory: &str| -> Result<Vec<Value>> {
         let mut text = String::new();
         for entry in fs::read_dir(root().join(directory)).with_context(|| format!("list {directory}"))? {
@@ -285,16 +303,6 @@ fn charts_contain_the_current_crds_and_libraries() -> Result<()> {
         }
         let normalize = |objects: Vec<Value>| objects.into_iter().map(normalize_numbers).collect::<Vec<_>>();
         assert_eq!(normalize(crds), normalize(read("crds")?), "{}", helm.name);
-
-        // The comparison is exact, so it fails if Helm turns an integer into a float, or the text `on` into true.
-        let rendered = helm.render(&Case::named("annotations").values())?;
-        let libraries = rendered.iter().filter(|object| object["kind"] == "HAProxyTemplateLibrary");
-        let sources = read("charts/libraries")?;
-        for library in libraries {
-            let name = &library["metadata"]["name"];
-            let source = sources.iter().find(|source| source["metadata"]["name"] == *name);
-            assert_eq!(library["spec"], source.context("the library has no source file")?["spec"], "{name}");
-        }
     }
     Ok(())
 }

@@ -95,12 +95,6 @@ async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled(
     release.apply(&chart, &json!({ "gateway": { "enabled": false } }))?;
     event(env, "HAProxyTemplateConfig", "haptic", "kubectl delete services").await;
     assert_eq!(services(env, &["edge"]).await?[0]["metadata"]["uid"], uid);
-    // These are the values that `--reuse-values` takes from the previous release.
-    let values = release.values_file(&renamed)?;
-    let reused = "gateway.service.type=LoadBalancer,gateway.service.inherit=null";
-    let upgrade =
-        release.helm(&["upgrade", "haptic", &chart, "--values", &values.path().to_string_lossy(), "--set", reused]);
-    ensure!(format!("{upgrade:?}").contains("may be public"), "{upgrade:?}");
     release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
     services(env, &[]).await?;
     release.env.close().await

@@ -153,7 +153,7 @@ async fn check_moved_ports(release: &Release) -> Result<()> {
     let path = "--output=jsonpath={.spec.ingress[*].ports[*].port}";
     for (policy, ports) in [
         ("networkpolicy/haptic-haproxy", "9080 9443 8080 8443 5555 5557 9404 8404"),
-        ("networkpolicy/haptic-controller", "10250 9443 9091 9090 8080"),
+        ("networkpolicy/haptic-controller", "10250 9091 9090 8080"),
     ] {
         let arguments = ["get", policy, "--namespace", release.env.system(), path];
         assert_eq!(release.env.cluster().kubectl(&arguments).await?.trim(), ports);

@@ -12,6 +12,20 @@ const INVALID_VALUES: &[(&str, &[&str])] = &[
     ("haproxy.kind=StatefulSet", &["'/haproxy/kind'", "'Deployment', 'DaemonSet'"]),
     ("haproxy.ports.http=70000", &["'/haproxy/ports/http'", "maximum"]),
     ("haproxy.version=latest", &["'/haproxy/version'"]),
+    ("haproxy.version=3.0", &["haproxy.version:", "`base`", "3.2"]),
+    (
+        "haproxy.version=3.1,libraries={service-servers},metrics.haproxy.enabled=false,webhook.enabled=false,\
+         config.libraryRefs[0].name=ssl,config.libraryRefs[0].bundled=true",
+        &["haproxy.version:", "`ssl`", "3.2"],
+    ),
+    (
+        "libraries={base},config.libraryRefs[0].name=ingress,config.watchedResources.ingresses.resources=ingresses",
+        &["config.watchedResources.haptic_routepolicies:"],
+    ),
+    (
+        "gateway.enabled=true,gateway.service.type=LoadBalancer,gateway.service.inherit=null,haproxy.service.type=ClusterIP",
+        &["gateway.service.type:", "gateway.service.inherit"],
+    ),
     ("haproxy.service.loadBalancerIP=1.2.3.4", &["'/haproxy/service'", "'loadBalancerIP'"]),
     ("certificates.mode=letsencrypt", &["'/certificates/mode'"]),
     ("certificates.lifetime=soon", &["'/certificates/lifetime'"]),

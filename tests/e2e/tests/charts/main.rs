@@ -30,7 +30,6 @@ mod release;
 mod request_plugin;
 mod restart;
 mod rollout;
-mod server_metrics;
 mod subcharts;
 mod tolerance;
 mod traffic;

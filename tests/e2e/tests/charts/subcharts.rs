@@ -28,7 +28,7 @@ fn both_charts_render_as_optional_subcharts_with_a_digest_in_their_version() -> 
         fs::write(parent.path().join("Chart.yaml"), manifest)?;
         let values = "haptic.enabled=true,haptic-crds.enabled=true,global.team=a";
         let objects = documents(&helm.run(&["template", "edge", &directory, "--set", values])?)?;
-        for kind in ["CustomResourceDefinition", "HAProxyTemplateLibrary", "Deployment"] {
+        for kind in ["CustomResourceDefinition", "HAProxyTemplateConfig", "Deployment"] {
             assert!(objects.iter().any(|object| object["kind"] == kind), "{kind}");
         }
         for object in objects {
