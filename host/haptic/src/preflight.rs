@@ -1,32 +1,44 @@
 //! `haptic preflight`.
 
+mod installed;
 mod live;
 
-use std::{fmt, path::PathBuf, process::ExitCode, time::Duration};
+use std::{fmt, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
+use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use haptic_command::{
     failure::{self, NegativeResult},
     ignored_class,
     input::{self, ConfigManifests},
-    offline::{self, HaproxyChoice, Loaded},
+    offline::{self, HaproxyChoice, Loaded, Prepared},
     output::{self, OutputOption},
 };
-use haptic_model::{CONFIG_PATH, Finding};
-use haptic_pipeline::{config_check::Cancellation, execute::Output};
+use haptic_model::{CONFIG_PATH, Finding, MinorVersion};
+use haptic_pipeline::{
+    config_check::{Cancellation, ConfigCheckers},
+    execute::Output,
+    load_gate,
+};
 use haptic_store::Scan;
 use serde::Serialize;
 
-use crate::preflight::live::{ClusterReader, ResourceLine};
+use crate::preflight::{
+    installed::{Installation, Upgrade},
+    live::{ClusterReader, Inventory, ResourceLine},
+};
 
 /// Test a configuration against existing cluster objects before installing it.
 ///
-/// Run `helm template haptic charts/haptic --values mine.yaml > release.yaml`, then `haptic preflight release.yaml
-/// --kubeconfig ~/.kube/config`. This reads the watched resources as the kubeconfig's user, renders them,
+/// Run `helm template haptic charts/haptic --namespace haptic --values mine.yaml > release.yaml`, then `haptic preflight
+/// release.yaml --kubeconfig ~/.kube/config`. This reads the watched resources as the kubeconfig's user, renders them,
 /// and runs every validator and `haproxy -c`. It writes nothing to the cluster.
 ///
+/// If a configuration with the same name and namespace is installed, a warning lists the settings that would change. An
+/// HAProxy pod whose image tag names a version that is too old for the libraries is an error.
+///
 /// To use a dump instead, run `kubectl get ingresses,services,endpointslices,secrets -A -o yaml > DIR/all.yaml` and
-/// pass `--resources DIR`.
+/// pass `--resources DIR`. Before an upgrade, also dump `haproxytemplateconfigs` and `pods`.
 ///
 /// Exit codes: 0 = every object would be served, 1 = the configuration would be rejected or an object skipped, 2 = the
 /// command could not run.
@@ -57,6 +69,10 @@ pub(crate) struct PreflightOptions {
 struct Report<'a> {
     valid: bool,
     haproxy: &'a str,
+    /// The kind, namespace and name of the configuration.
+    config: &'a str,
+    /// Whether an installed configuration with that name was found.
+    installed: bool,
     resources: Vec<ResourceLine>,
     /// `None` if there is no render.
     output: Option<OutputSize>,
@@ -81,56 +97,78 @@ impl PreflightOptions {
         let mut candidate =
             objects.candidate().map_err(|errors| NegativeResult::from(offline::merged(warnings.clone(), errors)))?;
         candidate.templates.write_access.installation.standalone = false;
+        let config = Arc::clone(objects.configs.first().context("no HAProxyTemplateConfig found")?);
+
         let (binary, checkers) = self.haproxy.checkers()?;
-        let haproxy = binary.minor;
+        load_gate::check_haproxy(&candidate, binary.minor, &checkers)
+            .map_err(|errors| NegativeResult::from(offline::merged(warnings.clone(), errors)))?;
+
         let Scan { changes: objects, findings, .. } = input::scan(&self.resources)?;
         let loaded = Loaded { objects, candidate, findings: offline::merged(warnings, findings) };
         let prepared = loaded.prepare(&offline::plugin_loader()?);
         let mut prepared =
             prepared.map_err(|errors| NegativeResult::from(offline::merged(loaded.findings.clone(), errors)))?;
-        let mut missing = Vec::new();
-        let lines = match self.kubeconfig {
-            Some(kubeconfig) => {
-                let _progress = output::progress("reading the cluster's objects");
-                let live =
-                    ClusterReader { kubeconfig, context: self.context, timeout: Duration::from_secs(self.patience) };
-                let (lines, findings) = live.read(&prepared.resources, &mut prepared.store)?;
-                missing = findings;
-                lines
-            }
-            None => prepared.resources.iter().map(|spec| ResourceLine::from_dump(spec, &prepared.store)).collect(),
+
+        let upgrade = Upgrade {
+            config: &config,
+            pod_labels: &loaded.candidate.cluster.pod_labels,
+            min_haproxy: loaded.candidate.min_haproxy(),
         };
-        let (size, findings) = if missing.is_empty() {
-            let _progress = output::progress("rendering and checking the configuration");
-            let mut memo = prepared.fetch_urls(haproxy, Some(&checkers));
-            let snapshot = prepared.store.snapshot();
-            let cancelled = Cancellation::default();
-            let strict = prepared.pipeline().execute_strict(
-                &snapshot,
-                haproxy,
-                &checkers,
-                offline::now(),
-                &mut memo,
-                &cancelled,
-            );
-            let (size, findings) = match strict {
-                Err(error) => (None, error.findings),
-                Ok(output) => {
-                    let size = OutputSize::measure(&output);
-                    let mut findings = output.findings_with_rejections();
-                    findings.extend(ignored_class::summaries(&prepared.renderer, &snapshot, &output.rendered));
-                    (Some(size), findings)
-                }
-            };
+        let inventory = if let Some(kubeconfig) = self.kubeconfig {
+            let _progress = output::progress("reading the cluster's objects");
+            let live = ClusterReader { kubeconfig, context: self.context, timeout: Duration::from_secs(self.patience) };
+            live.read(&prepared.resources, &mut prepared.store, &upgrade)?
+        } else {
+            Inventory {
+                lines: prepared.resources.iter().map(|spec| ResourceLine::from_dump(spec, &prepared.store)).collect(),
+                unreadable: Vec::new(),
+                installation: Installation::from_dump(loaded.objects_for(&prepared).all(), &upgrade),
+            }
+        };
+
+        let (size, findings) = if inventory.unreadable.is_empty() {
+            let (size, findings) = render(&mut prepared, binary.minor, &checkers);
             (size, loaded.complete_findings(&prepared, findings))
         } else {
-            (None, offline::merged(loaded.findings, missing))
+            (None, offline::merged(loaded.findings.clone(), inventory.unreadable))
         };
+        let findings = offline::merged(findings, upgrade.findings(&inventory.installation));
+
         let valid = size.is_some() && !failure::has_errors(&findings);
-        let report = Report { valid, haproxy: &binary.version, resources: lines, output: size, findings: &findings };
+        let report = Report {
+            valid,
+            haproxy: &binary.version,
+            config: &loaded.candidate.name,
+            installed: inventory.installation.exists(),
+            resources: inventory.lines,
+            output: size,
+            findings: &findings,
+        };
         self.output.print(&report, || report.to_string())?;
         offline::print_findings(&findings);
         Ok(failure::exit_code(&findings, valid))
+    }
+}
+
+/// Renders the store's objects, and runs every validator and `haproxy -c`.
+fn render(
+    prepared: &mut Prepared,
+    haproxy: MinorVersion,
+    checkers: &ConfigCheckers,
+) -> (Option<OutputSize>, Vec<Finding>) {
+    let _progress = output::progress("rendering and checking the configuration");
+    let mut memo = prepared.fetch_urls(haproxy, Some(checkers));
+    let snapshot = prepared.store.snapshot();
+    let cancelled = Cancellation::default();
+
+    match prepared.pipeline().execute_strict(&snapshot, haproxy, checkers, offline::now(), &mut memo, &cancelled) {
+        Err(error) => (None, error.findings),
+        Ok(output) => {
+            let size = OutputSize::measure(&output);
+            let mut findings = output.findings_with_rejections();
+            findings.extend(ignored_class::summaries(&prepared.renderer, &snapshot, &output.rendered));
+            (Some(size), findings)
+        }
     }
 }
 
@@ -139,6 +177,8 @@ impl PreflightOptions {
 impl fmt::Display for Report<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "checking with HAProxy {}", self.haproxy)?;
+        let comparison = if self.installed { "compared with the installed one" } else { "no installed one was found" };
+        writeln!(f, "{}: {comparison}", self.config)?;
         self.resources.iter().try_for_each(|line| line.fmt(f))?;
         let Some(OutputSize { backends, files, config_bytes, skipped_units }) = self.output else { return Ok(()) };
         writeln!(

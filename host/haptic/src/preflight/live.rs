@@ -12,11 +12,21 @@ use haptic_store::{RawChange, Store, WatchedResource};
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
+use super::installed::{Installation, Upgrade};
+
 /// The cluster to read from, and the timeout.
 pub(super) struct ClusterReader {
     pub(super) kubeconfig: PathBuf,
     pub(super) context: Option<String>,
     pub(super) timeout: Duration,
+}
+
+/// What a cluster or a dump contains, besides the objects in the store.
+pub(super) struct Inventory {
+    pub(super) lines: Vec<ResourceLine>,
+    /// An error for each watched resource that could not be read.
+    pub(super) unreadable: Vec<Finding>,
+    pub(super) installation: Installation,
 }
 
 /// The summary line of one watched resource.
@@ -36,22 +46,26 @@ impl ClusterReader {
         &self,
         resources: &[WatchedResource],
         store: &mut Store,
-    ) -> anyhow::Result<(Vec<ResourceLine>, Vec<Finding>)> {
+        upgrade: &Upgrade<'_>,
+    ) -> anyhow::Result<Inventory> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-        runtime.block_on(self.read_async(resources, store))
+        runtime.block_on(self.read_async(resources, store, upgrade))
     }
 
     async fn read_async(
         &self,
         resources: &[WatchedResource],
         store: &mut Store,
-    ) -> anyhow::Result<(Vec<ResourceLine>, Vec<Finding>)> {
+        upgrade: &Upgrade<'_>,
+    ) -> anyhow::Result<Inventory> {
         let access = ClusterAccess::Kubeconfig { path: self.kubeconfig.clone(), context: self.context.clone() };
         let client = connect(&access, self.timeout).await.context("connecting to the API server")?;
+        let api = Api::new(client, Limits::default());
+        let installation = Installation::from_cluster(&api, upgrade).await;
+
         // Read full objects, even for resources with `store: on-demand`.
         let wanted = resources.iter().cloned().map(WatchRequest::whole);
-        let mut source =
-            Source::start(Api::new(client, Limits::default()), wanted, SourceSettings::new(Jitter::random()));
+        let mut source = Source::start(api, wanted, SourceSettings::new(Jitter::random()));
         let mut states = source.states();
         let deadline = Instant::now() + self.timeout;
         let mut pending: BTreeSet<Arc<str>> = resources.iter().map(|resource| Arc::clone(&resource.name)).collect();
@@ -73,8 +87,9 @@ impl ClusterReader {
             pending.retain(|name| !states.get(name).is_some_and(is_terminal));
         }
         let states = states.borrow().clone();
-        let findings = resources.iter().filter_map(|resource| sync_finding(resource, &states)).collect();
-        Ok((resources.iter().map(|resource| ResourceLine::from_cluster(resource, &states, store)).collect(), findings))
+        let unreadable = resources.iter().filter_map(|resource| sync_finding(resource, &states)).collect();
+        let lines = resources.iter().map(|resource| ResourceLine::from_cluster(resource, &states, store)).collect();
+        Ok(Inventory { lines, unreadable, installation })
     }
 }
 

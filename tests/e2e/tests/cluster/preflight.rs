@@ -46,6 +46,13 @@ async fn validates_cluster_objects_without_a_controller() -> Result<()> {
     assert!(code == 0 && output.contains("0 units skipped"), "{output}{errors}");
     assert!(output.contains("ingresses: 2 objects (networking.k8s.io/v1)"), "{output}");
 
+    let mut installed = config[0].clone();
+    installed["spec"]["extraContext"]["legacy_tls_ciphers"] = true.into();
+    env.apply(&env.example("cluster/namespaces.yaml")?).await?;
+    env.apply(&[installed]).await?;
+    let (code, output, errors) = preflight(&env, directory.path())?;
+    assert!(code == 0 && errors.contains("legacy_tls_ciphers (true to unset)"), "{output}{errors}");
+
     let hostile = [("haptic.rs/backend-protocol", "evil\n  http-request deny")];
     env.apply_text(&ingress("hostile", "hostile.localhost", "/", &hostile, "web")).await?;
     let (code, output, errors) = preflight(&env, directory.path())?;
