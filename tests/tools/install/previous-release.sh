@@ -12,7 +12,7 @@
 # it reuses them from CARGO_TARGET_DIR. An existing build of the same commit is reused.
 set -euo pipefail
 
-COMMIT=3de99fa81fee56f729d2d091d23ec18180703d8c
+COMMIT=c8e0f4e316edf9179e1b98375aeac5dff420956a
 ROOT=${1:?usage: tests/tools/install/previous-release.sh ROOT [PROFILE]}
 PROFILE=${2:-dev}
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)

@@ -1,20 +1,26 @@
 //! Upgrades from the previous release under load and rolls back, with its real binary, charts, libraries and CRDs.
 //!
-//! `make test-upgrade` builds that release and runs these tests. Each pauses one Deployment during both rollouts, so
-//! that old and new controllers and agents must work together.
+//! `make test-upgrade` builds that release and runs these tests. Those with a rollback pause one Deployment during both
+//! rollouts, so that old and new controllers and agents must work together.
 
-use std::time::Duration;
+mod observer;
+
+use std::{fs, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
-    Curl, Load,
-    cluster::{DEPLOYMENT, INGRESS, POD, TEMPLATE_CONFIG, TestEnv, condition, condition_summary, previous_release},
+    Curl, binary, builds,
+    cluster::{
+        DEPLOYMENT, INGRESS, POD, SECRET, TEMPLATE_CONFIG, TEMPLATE_LIBRARY, TestEnv, condition, previous_release,
+    },
     exclusive, get, ingress, within,
 };
 use ring::hmac;
 use serde_json::{Value, json};
+use tokio::task::block_in_place;
 
+use self::observer::{Observer, check_rules_are_current};
 use crate::{
     helm::{Helm, chart, install_crds},
     release::{CONTROLLERS, HAPROXIES, HTTP, Release},
@@ -26,6 +32,9 @@ const ISSUER: &str = "https://id.example";
 const TOKEN_KEY: &[u8] = b"a key for tokens that has 32 bytes or more";
 /// The route whose RoutePolicy is created before the upgrade.
 const FIRST_PROTECTED: &str = "protected";
+/// A private snippet of `base`, which the previous release lets users replace.
+const PRIVATE_SNIPPET: &str = "routed/30-hsts";
+const STATE_LOST: &str = "started without the last accepted configuration";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Version {
@@ -37,14 +46,6 @@ enum Version {
 enum Workload {
     Controllers,
     Agents,
-}
-
-/// What the condition `Accepted` reports.
-#[derive(Clone, Copy, Debug)]
-enum Verdict {
-    CurrentRules,
-    RulesForInterface2,
-    PreviousStaysActive,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,61 +60,172 @@ async fn helm_4_upgrades_and_rolls_back_with_the_agents_first() -> Result<()> {
     upgrade_and_roll_back(Helm::four()?, Workload::Agents, Workload::Controllers).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-upgrade"]
+async fn previous_controllers_stay_until_a_private_override_is_removed() -> Result<()> {
+    let _guard = exclusive().await;
+    let snippets = json!({ PRIVATE_SNIPPET: { "template": previous_snippet()? } });
+    let overriding = json!({ "config": { "templateSnippets": snippets } });
+    let release = install_previous(Helm::three()?, &overriding).await?;
+    let env = &release.env;
+    check_changes_are_applied(&release, FIRST_PROTECTED).await?;
+    check_override_is_reported(&release, &overriding)?;
+    let observer = Observer::start(&release).await?;
+
+    upgrade(&release, &overriding).await?;
+    let new_name = |pods: &[&Value]| {
+        let pod = pods.iter().find(|pod| Version::from_pod(pod) == Version::Current)?;
+        pod["metadata"]["name"].as_str().map(str::to_owned)
+    };
+    let new_controller = env.objects.until_all((POD, env.system(), CONTROLLERS), "a new controller", new_name).await?;
+    within(Duration::from_mins(2), "the new controller to report the override", async || {
+        env.log(&new_controller, "haptic").contains(PRIVATE_SNIPPET).then_some(())
+    })
+    .await;
+    Workload::Agents.wait_for(&release, Version::Current).await?;
+    check_changes_are_applied(&release, "with-override").await?;
+
+    let controllers = env.pods(CONTROLLERS).await?;
+    ensure!(controllers.len() == 3, "{controllers:?}");
+    for pod in controllers {
+        assert_eq!(pod.ready, pod.name != new_controller, "{pod:?}");
+    }
+
+    release.apply(&chart("haptic"), &json!({}))?;
+    Workload::Controllers.wait_for(&release, Version::Current).await?;
+    check_changes_are_applied(&release, "without-override").await?;
+    wait_until_deployed(&release).await?;
+    observer.finish().await?;
+    release.env.close().await
+}
+
+/// No controller runs during this upgrade, because a previous one would replace the retained state at once.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-upgrade"]
+async fn retained_state_with_the_previous_library_objects_loads() -> Result<()> {
+    let _guard = exclusive().await;
+    let release = install_previous(Helm::three()?, &json!({})).await?;
+    let env = &release.env;
+    ensure!(!env.objects.list(TEMPLATE_LIBRARY, env.system(), "").await?.is_empty(), "the release has no libraries");
+    let has_data = |secret: &Value| secret["data"].is_object().then_some(());
+    env.objects.until((SECRET, env.system(), "haptic-retained"), "the retained state", has_data).await?;
+    env.scale("haptic-controller", 0).await?;
+    env.ready_pods(CONTROLLERS, 0).await?;
+
+    // The new configuration is invalid, so only the retained one can become active.
+    let snippets = json!({ "frontend/40-typo": { "template": "http-response set-heder X-A b" } });
+    Workload::Agents.set_paused(&release, true).await?;
+    upgrade(&release, &json!({ "config": { "templateSnippets": snippets } })).await?;
+    Workload::Controllers.wait_for(&release, Version::Current).await?;
+
+    release.wait_for_condition("Accepted", &["False ", "set-heder", "stays active"]).await?;
+    check_controller_logs(&release).await?;
+    check_changes_are_applied(&release, FIRST_PROTECTED).await?;
+    ensure!(env.objects.list(TEMPLATE_LIBRARY, env.system(), "").await?.is_empty(), "Helm left a library behind");
+    release.env.close().await
+}
+
 async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) -> Result<()> {
     let _guard = exclusive().await;
-    let previous = previous_release();
-    ensure!(previous.join("haptic").exists(), "{} is missing: run `make previous-release`", previous.display());
-    let old_chart = |name: &str| previous.join("charts").join(name).to_string_lossy().into_owned();
-
-    // The CRDs are cluster-wide, so the test needs its own cluster.
-    let env = TestEnv::open_isolated_bare("upgrade").await?;
-    let release = Release::prepare_in(env, helm, &old_chart("haptic-crds")).await?;
-    release.deploy(&old_chart("haptic"), &json!({ "imageRegistry": PREVIOUS_REGISTRY }))?;
-    for workload in [first, second] {
-        workload.wait_for(&release, Version::Previous).await?;
-    }
-    release.check_routes().await?;
+    let release = install_previous(helm, &json!({})).await?;
     check_changes_are_applied(&release, FIRST_PROTECTED).await?;
-    let service = release.env.service("haptic-haproxy", 80).await?;
-    let load = Load::start(service.address(), &Release::targets());
-    load.wait_for_requests(300).await;
+    let mut observer = Observer::start(&release).await?;
+    observer.forbid_older_rules(&release);
 
     for (version, replaced, name) in
         [(Version::Current, Version::Previous, "upgrade"), (Version::Previous, Version::Current, "rollback")]
     {
         second.set_paused(&release, true).await?;
         if version == Version::Current {
-            install_crds(&release.helm, &release.env, &chart("haptic-crds")).await?;
-            release.apply(&chart("haptic"), &json!({}))?;
+            upgrade(&release, &json!({})).await?;
         } else {
             release.helm(&["rollback", "haptic", "1"])?;
         }
         first.wait_for(&release, version).await?;
-        check_changes_are_applied(&release, &format!("during-{name}")).await?;
-        wait_for_verdict(&release, Verdict::while_mixed(first, version)).await?;
-        load.wait_for_requests(300).await;
+        check_stage(&release, &observer, &format!("during-{name}")).await?;
         second.wait_for(&release, replaced).await?;
 
         second.set_paused(&release, false).await?;
         second.wait_for(&release, version).await?;
-        wait_for_verdict(&release, Verdict::CurrentRules).await?;
-        if version == Version::Current {
-            let config = (TEMPLATE_CONFIG, release.env.system(), "haptic");
-            let has_new_ciphers =
-                |config: &Value| (config["spec"]["extraContext"]["legacy_tls_ciphers"] != true).then_some(());
-            release.env.objects.until(config, "the default ciphers to be kept", has_new_ciphers).await?;
-        }
-        check_changes_are_applied(&release, &format!("after-{name}")).await?;
-        wait_until_deployed(&release).await?;
-        load.wait_for_requests(300).await;
+        check_stage(&release, &observer, &format!("after-{name}")).await?;
     }
-    install_crds(&release.helm, &release.env, &old_chart("haptic-crds")).await?;
-    check_changes_are_applied(&release, "with-old-crds").await?;
-    load.wait_for_requests(300).await;
 
-    let report = load.finish().await;
-    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
+    install_crds(&release.helm, &release.env, &previous_chart("haptic-crds")).await?;
+    check_changes_are_applied(&release, "with-old-crds").await?;
+    observer.finish().await?;
     release.env.close().await
+}
+
+/// Installs the previous release in a cluster of its own, because the CRDs are cluster-wide.
+async fn install_previous(helm: Helm, values: &Value) -> Result<Release> {
+    let previous = previous_release();
+    ensure!(previous.join("haptic").exists(), "{} is missing: run `make previous-release`", previous.display());
+    let env = TestEnv::open_isolated_bare("upgrade").await?;
+    let release = Release::prepare_in(env, helm, &previous_chart("haptic-crds")).await?;
+
+    let mut values = values.clone();
+    values["imageRegistry"] = PREVIOUS_REGISTRY.into();
+    release.deploy(&previous_chart("haptic"), &values)?;
+    for workload in [Workload::Controllers, Workload::Agents] {
+        workload.wait_for(&release, Version::Previous).await?;
+    }
+    release.check_routes().await?;
+    Ok(release)
+}
+
+fn previous_chart(name: &str) -> String {
+    previous_release().join("charts").join(name).to_string_lossy().into_owned()
+}
+
+/// Returns the text that the previous release offers as the start of an override.
+fn previous_snippet() -> Result<String> {
+    let mut command = Command::new(previous_release().join("haptic"));
+    command.args(["library", "show", "base", "--snippet", PRIVATE_SNIPPET]);
+    let output = command.output().context("run the previous release, which `make previous-release` builds")?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).context("decode the snippet")
+}
+
+/// Applies the current charts without waiting for the pods.
+async fn upgrade(release: &Release, values: &Value) -> Result<()> {
+    install_crds(&release.helm, &release.env, &chart("haptic-crds")).await?;
+    release.apply(&chart("haptic"), values)
+}
+
+/// Checks that `validate` and `preflight` reject the current chart's output for these values.
+fn check_override_is_reported(release: &Release, values: &Value) -> Result<()> {
+    let values = release.values_file(values)?;
+    let rendered =
+        release.helm(&["template", "haptic", &chart("haptic"), "--values", &values.path().to_string_lossy()])?;
+    let directory = tempfile::tempdir().context("create a temporary directory")?;
+    fs::write(directory.path().join("release.yaml"), rendered).context("write the manifests")?;
+
+    let kubeconfig = release.env.cluster().kubeconfig().to_string_lossy();
+    for arguments in [vec!["validate"], vec!["preflight", "--kubeconfig", &kubeconfig]] {
+        let mut command = Command::new(binary());
+        command.args(&arguments).arg(directory.path()).arg("--haproxy").arg(builds(&["3.4"]).remove(0).path);
+        let output = block_in_place(|| command.output()).context("run haptic")?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.code() == Some(1) && errors.contains(PRIVATE_SNIPPET), "{arguments:?}: {errors}");
+    }
+    Ok(())
+}
+
+/// Checks that the running controllers accept the configuration and deploy changes to the running pods.
+async fn check_stage(release: &Release, observer: &Observer, name: &str) -> Result<()> {
+    check_changes_are_applied(release, name).await?;
+    wait_until_deployed(release).await?;
+    observer.wait_for_requests().await;
+    check_controller_logs(release).await
+}
+
+async fn check_controller_logs(release: &Release) -> Result<()> {
+    for pod in release.env.ready_pods(CONTROLLERS, 2).await? {
+        let log = release.env.log(&pod.name, "haptic");
+        ensure!(!log.is_empty() && !log.contains(STATE_LOST), "{}: {log}", pod.name);
+        check_rules_are_current(&log).with_context(|| format!("read the log of {}", pod.name))?;
+    }
+    Ok(())
 }
 
 /// Creates an Ingress through the webhook, and waits until every HAProxy pod serves it. Its unique timeout needs a
@@ -167,12 +279,6 @@ async fn check_protection(release: &Release, name: &str) -> Result<()> {
     Ok(())
 }
 
-async fn wait_for_verdict(release: &Release, verdict: Verdict) -> Result<()> {
-    let is_reported = |config: &Value| verdict.matches(&condition_summary(config, "Accepted")).then_some(());
-    let config = (TEMPLATE_CONFIG, release.env.system(), "haptic");
-    release.env.objects.until(config, &format!("{verdict:?}"), is_reported).await
-}
-
 /// Waits until the newest configuration is accepted and runs in every pod.
 async fn wait_until_deployed(release: &Release) -> Result<()> {
     let deployed = |config: &Value| {
@@ -184,29 +290,12 @@ async fn wait_until_deployed(release: &Release) -> Result<()> {
     release.env.objects.until(config, "the configuration to be accepted and deployed", deployed).await
 }
 
-// === impl Verdict ===
+// === impl Version ===
 
-impl Verdict {
-    /// Returns the verdict while only the libraries and the workload `first` have `version`.
-    fn while_mixed(first: Workload, version: Version) -> Self {
-        match (first, version) {
-            (Workload::Controllers, Version::Current) | (Workload::Agents, Version::Previous) => {
-                Self::RulesForInterface2
-            }
-            // The previous controllers cannot select the rules that suit the agents, so they must not use the libraries.
-            (Workload::Agents, Version::Current) => Self::PreviousStaysActive,
-            (Workload::Controllers, Version::Previous) => Self::CurrentRules,
-        }
-    }
-
-    fn matches(self, summary: &str) -> bool {
-        match self {
-            Self::CurrentRules => summary.starts_with("True ") && !summary.contains("in use"),
-            Self::RulesForInterface2 => summary.starts_with("True ") && summary.contains("rules for interface 2"),
-            Self::PreviousStaysActive => {
-                summary.starts_with("False ") && summary.contains("their previous versions stay active")
-            }
-        }
+impl Version {
+    fn from_pod(pod: &Value) -> Self {
+        let image = pod["spec"]["containers"][0]["image"].as_str().unwrap_or_default();
+        if image.starts_with(PREVIOUS_REGISTRY) { Self::Previous } else { Self::Current }
     }
 }
 
@@ -228,10 +317,7 @@ impl Workload {
             Self::Controllers => CONTROLLERS,
             Self::Agents => HAPROXIES,
         };
-        let runs_version = |pod: &&Value| {
-            let image = pod["spec"]["containers"][0]["image"].as_str().unwrap_or_default();
-            image.starts_with(PREVIOUS_REGISTRY) == (version == Version::Previous)
-        };
+        let runs_version = |pod: &&Value| Version::from_pod(pod) == version;
         let replaced = |pods: &[&Value]| (pods.len() == 2 && pods.iter().all(runs_version)).then_some(());
         let env = &release.env;
         env.objects.until_all((POD, env.system(), labels), &format!("{self:?} of {version:?}"), replaced).await?;
