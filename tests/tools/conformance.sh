@@ -8,7 +8,7 @@ USAGE='usage: conformance.sh COMMAND
   run [TEST...] [--FLAG...]    start a temporary cluster, install the chart, run the tests and stop the cluster
 
   up [HELM_FLAG...]            start a cluster that stays up, and install the chart and the CRDs
-  upgrade [HELM_FLAG...]       deploy the current chart, libraries and binary to it
+  upgrade [HELM_FLAG...]       deploy the current chart and binary to it
   test [TEST...] [--FLAG...]   run tests in it; a FLAG is passed to the suite
   logs [controller|haproxy]    print the logs of those pods
   config                       print the haproxy.cfg of one pod
@@ -111,7 +111,7 @@ binary_stamp() { stat -c %s-%Y "$dir/haptic"; }
 # Installs or upgrades the chart. The pods restart if the binary has changed.
 deploy() {
   local binary version=${HAPROXY_VERSION:-$(cat "$dir/haproxy-version" 2>/dev/null || echo 3.4)}
-  [ -x "$haproxies/haproxy-$version" ] || fail "HAProxy $version is not installed: set HAPROXY_VERSION to 3.0, 3.2 or 3.4"
+  [ -x "$haproxies/haproxy-$version" ] || fail "HAProxy $version is not installed: set HAPROXY_VERSION to 3.2 or 3.4"
   echo "$version" >"$dir/haproxy-version"
   binary=$(binary_stamp)
   cat >"$dir/values.yaml" <<YAML
@@ -139,10 +139,10 @@ await_release() {
 upgrade() {
   link_binary
   deploy "$@"
-  # A controller with the previous binary could reject libraries that need the new one.
+  # A controller with the previous binary would validate the configuration with its own libraries.
   kubectl -n haptic delete replicasets --cascade=foreground \
     --selector "app.kubernetes.io/component=controller,binary!=$(binary_stamp)" >/dev/null
-  # A change to a library leaves the configuration's generation as it is. A new one shows when the change was validated.
+  # A new binary leaves the configuration's generation as it is. A new generation shows when that binary has validated it.
   kubectl -n haptic patch htplcfg haptic --type merge \
     -p '{"spec": {"templateSnippets": {"conformance-upgrade": {"template": "{# '"$(date +%s%N)"' #}"}}}}' >/dev/null
   await_release

@@ -28,8 +28,8 @@ async fn plugin_runs_on_an_ingress_and_an_http_route_on_3_4() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-cluster, long"]
-async fn plugin_runs_on_an_ingress_and_an_http_route_on_3_0() -> Result<()> {
-    plugin_runs("3.0").await
+async fn plugin_runs_on_an_ingress_and_an_http_route_on_3_2() -> Result<()> {
+    plugin_runs("3.2").await
 }
 
 async fn plugin_runs(haproxy: &str) -> Result<()> {

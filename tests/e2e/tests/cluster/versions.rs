@@ -11,10 +11,12 @@ use haptic_e2e::{
 };
 use serde_json::{Value, json};
 
-const OLD: &str = "haptic-haproxy:3.0";
+/// The bundled libraries do not run on it.
+const UNSUPPORTED: &str = "haptic-haproxy:3.0";
+const OLD: &str = "haptic-haproxy:3.2";
 const NEW: &str = "haptic-haproxy:3.4";
 
-/// HAProxy 3.4 adds a route at run time, while 3.0 reloads. Each version validates the configuration separately, and
+/// HAProxy 3.4 adds a route at run time, while 3.2 reloads. Each version validates the configuration separately, and
 /// the upgrade loses no request.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-cluster"]
@@ -27,7 +29,7 @@ async fn mixed_fleet_updates_each_pod_according_to_its_version() -> Result<()> {
     };
     let stack = Stack::start("versions", &old_image).await?;
     let env = &stack.env;
-    env.apply(&[another_deployment(&stack)?]).await?;
+    env.apply(&[another_deployment(&stack, NEW)?]).await?;
     env.ready_pods(HAPROXY, 3).await?;
     stack.check_routes().await?;
 
@@ -45,17 +47,17 @@ async fn mixed_fleet_updates_each_pod_according_to_its_version() -> Result<()> {
             assert_eq!(now, reloads, "{} runs HAProxy 3.4 and must add a route without a reload", pod.name);
             seen[1] += 1;
         } else {
-            assert_eq!(version, (3, 0), "{}", pod.name);
-            assert_eq!(now, reloads + 1, "{} runs HAProxy 3.0 and must reload exactly once for a route", pod.name);
+            assert_eq!(version, (3, 2), "{}", pod.name);
+            assert_eq!(now, reloads + 1, "{} runs HAProxy 3.2 and must reload exactly once for a route", pod.name);
             seen[0] += 1;
         }
     }
     assert_eq!(seen, [2, 1]);
     // The condition lists both versions, because both validated the render.
-    stack.wait_for_condition("Validated", &["True ", "3.0.", "3.4."]).await?;
+    stack.wait_for_condition("Validated", &["True ", "3.2.", "3.4."]).await?;
     // A keyword that only the newer version supports is rejected while the older version is in the fleet.
     let snippet = |snippet: Value| json!({ "spec": { "templateSnippets": { "frontend/90-newer": snippet } } });
-    let newer = snippet(json!({ "template": "http-request pause 1ms if { path /slow }\n" }));
+    let newer = snippet(json!({ "template": "http-request set-timeout tarpit 1s if { path /slow }\n" }));
     let verdict = stack.wait_for_verdict(stack.configure(&newer).await?).await?;
     assert!(verdict.starts_with("False HAProxyValidationFailed"), "{verdict}");
     stack.wait_until_deployed(stack.configure(&snippet(Value::Null)).await?).await?;
@@ -88,8 +90,40 @@ async fn mixed_fleet_updates_each_pod_according_to_its_version() -> Result<()> {
     stack.env.close().await
 }
 
-/// Returns a copy of the example's HAProxy Deployment with the new image and one replica.
-fn another_deployment(stack: &Stack) -> Result<Value> {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
+async fn pod_that_is_too_old_for_the_libraries_is_rejected_alone() -> Result<()> {
+    let stack = Stack::start("too-old", &one_controller).await?;
+    let env = &stack.env;
+    let supported = env.ready_pods(HAPROXY, 2).await?;
+    let mut before = Vec::new();
+    for pod in &supported {
+        before.push(haproxy(&stack, pod).await?);
+    }
+
+    env.apply(&[another_deployment(&stack, UNSUPPORTED)?]).await?;
+    stack.wait_for_condition("Deployed", &["False PodRejected", "haproxy-next-", "3.2"]).await?;
+
+    // Other rules, or a render for the older version, would reload these pods.
+    stack.add_route("beside", "beside.localhost").await?;
+    stack.check_routes().await?;
+    for (pod, before) in supported.iter().zip(before) {
+        assert_eq!(haproxy(&stack, pod).await?, before, "{}", pod.name);
+    }
+    assert_eq!(env.pods(HAPROXY).await?.iter().filter(|pod| pod.ready).count(), 2);
+
+    // The load gate does not count the rejected pod either.
+    let snippet = json!({ "template": "http-response set-header X-Fleet mixed\n" });
+    stack.configure(&json!({ "spec": { "templateSnippets": { "frontend/90-fleet": snippet } } })).await?;
+    stack.wait_for_header("x-fleet", "mixed").await?;
+
+    env.objects.delete(DEPLOYMENT, env.system(), "haproxy-next").await?;
+    stack.wait_for_condition("Deployed", &["True "]).await?;
+    stack.env.close().await
+}
+
+/// Returns a copy of the example's HAProxy Deployment with another image and one replica.
+fn another_deployment(stack: &Stack, image: &str) -> Result<Value> {
     let objects = stack.env.example("cluster/haproxy.yaml")?;
     let mut next =
         objects.into_iter().find(|object| object["kind"] == "Deployment").context("the example has no Deployment")?;
@@ -97,7 +131,7 @@ fn another_deployment(stack: &Stack) -> Result<Value> {
     next["spec"]["replicas"] = 1.into();
     next["spec"]["selector"]["matchLabels"]["track"] = "next".into();
     next["spec"]["template"]["metadata"]["labels"]["track"] = "next".into();
-    next["spec"]["template"]["spec"]["containers"][0]["image"] = NEW.into();
+    next["spec"]["template"]["spec"]["containers"][0]["image"] = image.into();
     Ok(next)
 }
 

@@ -33,7 +33,6 @@ spec:
             - run
             - --config=shop
             # Each HAProxy version in use validates the rendered configuration. You can list more.
-            - --haproxy=/opt/haproxy/3.0/haproxy
             - --haproxy=/opt/haproxy/3.2/haproxy
             - --haproxy=/opt/haproxy/3.4/haproxy
             - --state=/state

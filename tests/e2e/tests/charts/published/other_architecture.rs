@@ -67,7 +67,6 @@ async fn the_archive_serves_requests_through_the_engine_and_a_plugin() -> Result
     let response = shop.curl("plugin.localhost", "/").until(200).await;
     assert!(response.header("x-calls").is_some(), "{response:?}");
     assert_eq!(shop.curl("engine.localhost", "/").send().await?.status, 403);
-    // Without the engine, the libraries would fall back to an edition that also denies the request.
     let maps = std::fs::read_to_string(format!("/proc/{}/maps", haptic.processes()?.worker))?;
     assert!(maps.contains("request-engine"), "{}", haptic.lines().join("\n"));
     assert!(haptic.stop().await.success());
