@@ -10,8 +10,8 @@
   codes:
     ConfigInvalid:
       cause: >-
-        The configuration, a library or a plugin object is missing or invalid: a field is wrong, a template does not compile, or a watched
-        resource does not exist. The webhook also uses it for a change that it could not validate.
+        The configuration, a library or a plugin object is missing or invalid: a field is wrong, a template does not compile or uses a
+        [private snippet](../haproxy/templates.md#private-snippets), or a watched resource does not exist. The webhook also uses it for a change that it could not validate.
       fix: Correct the field or template line in the message. `haptic validate` reproduces the [load gate](../operations/validation.md#the-load-gate).
     DuplicateObject:
       cause: Two manifests declare the same object. The message names the one that is used.
@@ -147,10 +147,9 @@
       fix: Change the port or the host name of one of them.
     Invalid:
       cause: >-
-        A listener, a BackendTLSPolicy or a RoutePolicy has an invalid field, or the
-        libraries of [edition `v1`](../haproxy/editions.md#what-v1-lacks) are in use, which enforce no RoutePolicy. In `Programmed`, it means that no
-        listener is valid, or that HAProxy cannot open a port.
-      fix: Correct the field in the message. For the edition or a port, read the Events of the HAProxyTemplateConfig.
+        A listener, a BackendTLSPolicy or a RoutePolicy has an invalid field. In `Programmed`, it means that no listener is valid, or that
+        HAProxy cannot open a port.
+      fix: Correct the field in the message. For a port, read the Events of the HAProxyTemplateConfig.
     InvalidCACertificateKind:
       cause: A CA in `spec.tls.frontend` of a Gateway is neither a ConfigMap nor a Secret.
       fix: Refer to one of these kinds.

@@ -10,11 +10,18 @@ hooks:
   routing-path: Before the lookup of `txn.host` and `txn.path`, which a rule may change
   routed: After the lookup. From `10-` on, `txn.backend` is the name of the backend. Policies run at `60-filters`.
   filters: Among the filters and policies of a route. Plain routes skip these rules.
+  haptic-http: The frontend `http`, for a copy of the bundled main template
   frontend-http: The end of the frontend `http`
   frontend-https: The end of the frontend `https`
   frontend-gateway: The end of the frontend for Gateways
+  frontend-tcp: >-
+    The frontends of TCP services, of TLS passthrough, and of Gateways' TCP and TLS listeners. It follows the PROXY protocol and client
+    certificates, and precedes routing.
   frontends: Further frontends
   default-backend: The backend for requests without a route
+  route-backend: >-
+    Each HTTP backend of an Ingress, a Gateway API route or `declare_backend`. `backend` has its `name`, `namespace`, `service` and `port`.
+    The last three are `none` for a backend with its own servers.
   ingress-backend-lines: Each HTTP backend of the Ingress `item`. `backend` has its `name`, `service` and `port`.
   backends: Further backends
   units: The end of the file, for `render_each` and declarations
@@ -30,6 +37,7 @@ replaceable:
   - ingress-retries
 includable:
   - frontend/00-accept-proxy
+  - haptic-connections
   - log-macros
   - route-declarations
   - route-policies-backend

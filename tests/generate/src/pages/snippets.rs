@@ -18,8 +18,8 @@ use crate::{
 pub const SOURCE: &str = "docs/reference/src/snippets.yaml";
 
 const INTRODUCTION: &str = "\
-These hooks and snippets keep their names and their meaning. Everything else in the bundled libraries is private, and replacing or
-including it selects an [older edition](../haproxy/editions.md). `haptic library show LIBRARY --snippet NAME` prints a snippet.
+These hooks and snippets keep their names and their meaning. Everything else in the bundled libraries is
+[private](../haproxy/templates.md#private-snippets). `haptic library show LIBRARY --snippet NAME` prints a snippet.
 ";
 
 /// The public names of the bundled libraries.
