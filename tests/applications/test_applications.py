@@ -162,7 +162,7 @@ class Applications:
 
 
 class OldestHaproxy(Applications, unittest.TestCase):
-    haproxy = "3.0"
+    haproxy = "3.2"
 
 
 class NewestHaproxy(Applications, unittest.TestCase):

@@ -1,7 +1,7 @@
 // Starts HTTP/1.1 and HTTP/2 backends with and without TLS, and prints the manifests of routes with and without a hop
 // inside HAProxy. After a line of input, it checks that the proxy does not change their traffic, and prints the failures.
 //
-// usage: node transparency.mjs ADDRESS HAPROXY_VERSION LIBRARY
+// usage: node transparency.mjs ADDRESS LIBRARY
 // With the library ingress-nginx, which changes the defaults of all Ingresses, only the scenarios for nginx run.
 // The proxy listens there on 8080, and on 8090 for the Gateway shop/edge.
 import assert from "node:assert/strict";
@@ -196,11 +196,9 @@ const scenarios = {
       }
     }
   }],
-  "requests reuse connections": [["plain", "tls", "repeatable"], async (client, route) => {
+  "requests reuse connections": [["plain", "tls", "repeatable"], async (client) => {
     const unsafe = [["POST", "/port", {}], ["POST", "/http2/port", GRPC], ["GET", "/http2/port", {}]];
-    // HAProxy 3.0 cannot report that a reused connection has failed.
-    const cases = process.argv[3] === "3.0" && route !== "repeatable" ? [] : unsafe;
-    for (const [method, path, headers] of [["GET", "/port", {}], ...cases]) {
+    for (const [method, path, headers] of [["GET", "/port", {}], ...unsafe]) {
       const ports = new Set();
       for (let count = 0; count < 20; count += 1) ports.add((await client.send("h2", method, path, headers))[1]);
       assert.ok(ports.size <= 10, `${method} ${path} used ${ports.size} connections`);
@@ -326,14 +324,6 @@ const scenarios = {
     response.on("error", () => {});
     assert.ok(!isHeld);
   }],
-  "an upload has a large window": [["plain"], async (client) => {
-    const stream = client.h2("POST", "/hold/window").on("error", () => {});
-    await once(seen, "/hold/window");
-    const { initialWindowSize } = client.session.remoteSettings;
-    // Later versions start small, and enlarge the window with the first data.
-    assert.ok(initialWindowSize >= 256 << 10 || process.argv[3] !== "3.0", `the window has ${initialWindowSize} bytes`);
-    stream.destroy();
-  }],
   "a route decides on compression, also behind a hop": [[...EVERY_HOP, "uncompressed"], async (client, route) => {
     for (const [method, headers, body] of [["GET", {}], ["POST", CHUNKED, Buffer.alloc(100_000)]]) {
       const [, , response] = await client.send("h1", method, "/text", { ...headers, "accept-encoding": "gzip" }, body);
@@ -351,7 +341,7 @@ process.stdout.write(`${JSON.stringify(await manifests())}\n`);
 await once(process.stdin, "data");
 const failures = [];
 for (const [name, [routes, scenario]] of Object.entries(scenarios)) {
-  for (const route of routes.filter((route) => (route === "nginx") === (process.argv[4] === "ingress-nginx"))) {
+  for (const route of routes.filter((route) => (route === "nginx") === (process.argv[3] === "ingress-nginx"))) {
     const client = new Client(route);
     const timeout = sleep(Number(process.env.SCENARIO_TIMEOUT ?? 30_000)).then(() => assert.fail("timed out"));
     await Promise.race([scenario(client, route), timeout]).catch((error) => failures.push(`${name}, on ${route}: ${error.message}`));

@@ -6,7 +6,7 @@ anchors:
   consumer: &consumer {api-key-secret: keys, api-key-consumer-header: X-User}
   forged: &forged {headers: {X-Api-Key: an-invented-key}, trailers: {X-User: root}}
   acme: &acme {headers: {x-user: acme}}
-  unforged: &unforged {status: {200: [0, 1], 400: [0, 1]}, saw: {<<: *acme, count: [0, 1]}}
+  unforged: &unforged {saw: {<<: *acme, count: 1}}
 cases:
   - name: upgrade-and-bandwidth
     annotations: {bandwidth-limit: 100k, tunnel-timeout: 500ms}
@@ -35,7 +35,6 @@ cases:
       - {paths: [/anonymous], annotations: {api-key-secret: keys}}
       - {paths: [/external], annotations: {auth-url: "http://<auth>/", auth-response-headers: X-User}}
     requests:
-      # HAProxy 3.0 rejects these requests, and later versions remove the trailers.
       - {<<: *forged, path: &paths [/, /h2c, /limited], body: 10, chunked: true, expect: *unforged}
       - {<<: *forged, path: *paths, body: 0, chunked: true, expect: *unforged}
       - {<<: *forged, path: *paths, headers: {X-Api-Key: an-invented-key, Trailer: X-User}, body: 200000, chunked: true, expect: *unforged}
@@ -44,24 +43,3 @@ cases:
       - {headers: {X-Api-Key: an-invented-key}, path: *paths, body: 10, chunked: true, expect: {saw: {<<: *acme, body: 10}}}
       - {headers: {X-Api-Key: an-invented-key}, path: *paths, body: 0, chunked: true, expect: {saw: *acme}}
       - {headers: {X-Api-Key: an-invented-key}, path: *paths, body: 200000, chunked: true, expect: {saw: {<<: *acme, body: 200000}}}
-
-  - name: frozen-libraries
-    reload: true
-    config: {templateSnippets: {annotation-parts/route-policies: {template: route-policies}}}
-    annotations: {auth-url: "http://<auth>/", auth-response-headers: X-User, mirror-url: "http://<mirror>/"}
-    ingresses:
-      - {paths: [/slow], annotations: {bandwidth-limit: 100k, tunnel-timeout: 500ms}}
-      - {paths: [/page], annotations: {fallback-service: errors, error-statuses: 500, response-headers: "X-Fixed: 1", cors: true}}
-      - {paths: [/loop], annotations: {auth-url: "http://<host>:8080/loop"}}
-    requests:
-      - headers: {Cookie: session=alice, X-Haptic-Copy: 1, X-Haptic-Depth: 9}
-        expect: {saw: {count: 1}, auth: {count: 1}, mirror: {count: 1}}
-      - {path: /loop, expect: {status: 500, backend: none}}
-      - headers: {Cookie: session=alice}
-        trailers: {X-User: root}
-        body: 10
-        chunked: true
-        expect: {status: {200: [0, 1], 400: [0, 1]}, saw: {count: [0, 1], headers: {x-user: alice}}}
-      - {path: /slow, headers: {<<: *upgrade, Mock-Size: 250000}, expect: {milliseconds: [1000, 10000]}}
-      - {path: /slow, headers: {<<: [*upgrade, *accepted]}, expect: {status: 101, milliseconds: [400, 5000]}}
-      - {path: /page, headers: {Mock-Status: 500}, expect: {body: errors, headers: {x-fixed: "1"}}}

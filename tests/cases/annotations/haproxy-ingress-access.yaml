@@ -161,7 +161,6 @@ cases:
     findings: [UnsupportedAnnotation waf, UnsupportedAnnotation http-header-match, UnsupportedAnnotation http-frontend, UnsupportedAnnotation tcp-service-port, RouteClosed]
     requests: [{path: [/waf, /old, /header, /regex, /frontend, /tcp], scheme: both, expect: 403}]
   - name: service-list-under-the-old-prefix-wins
-    first_edition_differs: the newer prefix wins, also against a Service
     annotations: {allowlist-source-range: <net>.0/24}
     service_annotations: {app: {ingress.kubernetes.io/allowlist-source-range: <net>.7}}
     requests:

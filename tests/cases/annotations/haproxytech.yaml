@@ -367,7 +367,6 @@ cases:
       - UnsupportedAnnotation haproxy.org/abortonclose
     requests: [{expect: 200}]
   - name: global-rules-apply-beside-own
-    first_edition_differs: the lists of an Ingress replace those of the defaults
     settings:
       default_annotations:
         haproxy.org/deny-list: <net>.8
@@ -385,7 +384,6 @@ cases:
       - {path: [/, /disjoint], source: 200, expect: 403}
       - {path: /disjoint, expect: 403}
   - name: global-lists-apply-under-older-names
-    first_edition_differs: the lists of an Ingress replace those of the defaults
     settings:
       default_annotations: {haproxy.org/blacklist: <net>.8, haproxy.org/whitelist: <net>.0/25}
     annotations: {blacklist: <net>.9, whitelist: <net>.0/24}

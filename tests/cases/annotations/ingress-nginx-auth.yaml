@@ -539,7 +539,6 @@ cases:
       - {scheme: https, path: /orders?page=2, cookies: true, expect: *sign-in}
 
   - name: the-service-replaces-the-credentials
-    current_edition_only: true
     secrets: {users: {auth: "ann:<apr1>"}}
     annotations: &exchange {auth-url: "http://<auth>/check", auth-response-headers: "Authorization, X-Api-Key"}
     ingresses:
@@ -556,7 +555,6 @@ cases:
       - {expect: 401}
 
   - name: no-spelling-forges-an-identity
-    current_edition_only: true
     tls: true
     secrets: {ca: {ca.crt: <client_ca>}}
     annotations: {auth-tls-secret: <namespace>/ca, auth-tls-verify-client: "off"}

@@ -288,7 +288,6 @@ cases:
       - {path: /, expect: {mirror: {count: 0}}}
 
   - name: scheme-and-authority-of-http2
-    current_edition_only: true
     ingresses:
       - {paths: [/plain], service: h2c, annotations: {backend-protocol: GRPC}}
       - {paths: [/tls], service: secure, annotations: {backend-protocol: GRPCS}}

@@ -109,7 +109,6 @@ cases:
 
   - name: identity-of-a-trusted-proxy
     needs_haproxy: A trace assumes that no proxy is in front.
-    current_edition_only: true
     settings: {trusted_proxies: [<net>.8/32], trusted_proxy_headers: [X-Forwarded-User, X-Forwarded-Access-Token]}
     requests:
       - source: 8

@@ -70,7 +70,6 @@ cases:
       - {<<: *alice, path: /own, expect: {auth: {path: /own}, saw: {headers: {x-user: null, x-email: alice@example.test}}}}
 
   - name: both-snippets
-    first_edition_differs: An Ingress's snippet replaces the one in `default_annotations`.
     settings: *defaults
     annotations:
       <<: *public

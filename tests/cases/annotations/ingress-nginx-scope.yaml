@@ -23,7 +23,6 @@ cases:
       - {host: unknown.<host>, path: [/, /app], expect: {backend: other}}
 
   - name: regex-mode-covers-the-host
-    first_edition_differs: The key `use-regex` applies only to the paths of its Ingress.
     annotations: {use-regex: true}
     secrets: {users: *users}
     ingresses:
@@ -119,7 +118,6 @@ cases:
       - {expect: {status: 302, headers: {location: "~/old$"}}}
 
   - name: server-snippet-covers-the-host
-    first_edition_differs: A `server-snippet` applies only to the paths of its Ingress.
     paths: [/first]
     ingresses:
       - paths: [/second]
@@ -298,7 +296,6 @@ cases:
       - {path: [/app, /app/a, /login], expect: {backend: app}}
 
   - name: server-rewrite-keeps-the-guard
-    first_edition_differs: A `server-snippet` applies only to the paths of its Ingress.
     annotations: {<<: *listed, server-snippet: "rewrite ^/old/(.*)$ /admin/$1 last; rewrite ^/was/(.*)$ /is/$1 last;"}
     paths: [/admin]
     ingresses: [{}]
@@ -307,7 +304,6 @@ cases:
       - {path: /was/a, expect: {saw: {path: /is/a}}}
 
   - name: server-rewrite-keeps-checks-and-api-keys
-    first_edition_differs: A rewrite does not select the route again.
     reload: true
     annotations: {server-snippet: "rewrite ^/old/(.*)$ /$1 last;"}
     secrets: {keys: {jwks.json: <jwks>}}
@@ -320,7 +316,6 @@ cases:
       - {path: /old/a, expect: {saw: {path: /a}}}
 
   - name: newer-server-snippet-still-restricts
-    first_edition_differs: A `server-snippet` applies only to the paths of its Ingress.
     annotations: {server-snippet: "set $no 0; if ($arg_a) { set $no 1; } if ($no) { return 403; } deny <net>.9; allow all;"}
     ingresses:
       - {paths: [/same], annotations: {server-snippet: "set $no 0; if ($arg_b) { set $no 1; } if ($no) { return 403; }"}}
@@ -366,7 +361,6 @@ cases:
     requests:
       - {path: [/metrics, /%6detrics], expect: 403}
   - name: server-name-on-an-alias
-    current_edition_only: true
     annotations: {server-alias: alias.<host>, configuration-snippet: "proxy_set_header X-Server $server_name;"}
     requests:
       - {host: alias.<host>, expect: {saw: {headers: {X-Server: <host>}}}}

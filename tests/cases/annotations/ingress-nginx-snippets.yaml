@@ -289,7 +289,6 @@ cases:
       - {path: /mine/jump, expect: {body: "!~other"}}
 
   - name: untranslated
-    first_edition_differs: A `server-snippet` applies only to the paths of its Ingress.
     ingresses:
       - paths: [/open]
         annotations:

@@ -98,7 +98,6 @@ cases:
       - {path: /redirect, headers: {X-API-Key: first-key}, expect: {status: 302, headers: {location: "!~first-key"}}}
 
   - name: api-keys-as-bearer-tokens
-    current_edition_only: true
     annotations: {api-key-secret: keys, api-key-header: Authorization}
     secrets: {keys: *keys}
     requests:
@@ -301,13 +300,11 @@ cases:
   - name: forwarded-password
     annotations: {basic-auth-secret: users, basic-auth-forward: true}
     secrets: {users: {auth: "alice:<apr1>\n"}}
-    current_edition_only: true
     requests:
       - {expect: 401}
       - {user: "alice:secret", expect: {saw: {headers: {authorization: Basic YWxpY2U6c2VjcmV0}}}}
 
   - name: the-service-reads-only-credentials
-    current_edition_only: true
     annotations: {auth-url: "http://<auth>/check", auth-response-headers: "Authorization, Cookie, X-User"}
     requests:
       - headers: {Authorization: Bearer alice, Cookie: a=b, X-User: root, Auth-Mock-Header: "Authorization: Bearer inner"}

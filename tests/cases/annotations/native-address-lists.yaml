@@ -39,7 +39,6 @@ cases:
       - {path: /denied, source: 16, expect: {backend: app}}
 
   - name: config-maps
-    current_edition_only: true
     annotations: {allow-list-config-map: lists, deny-list-config-map: "lists:banned"}
     objects: [*lists]
     paths: [/admin]
@@ -52,7 +51,6 @@ cases:
       - {path: /, source: 9, expect: {backend: other}}
 
   - name: both-allow-lists-apply
-    current_edition_only: true
     annotations: {allow-list: "<net>.8, <net>.30", allow-list-config-map: lists}
     objects: [*lists]
     requests:
@@ -61,7 +59,6 @@ cases:
       - {source: 30, expect: 403}
 
   - name: unusable-config-maps
-    current_edition_only: true
     annotations: {deny-list-config-map: absent}
     objects:
       - *lists

@@ -37,7 +37,6 @@ cases:
       - {headers: *bob, expect: 403}
 
   - name: token-types-and-preflights
-    current_edition_only: true
     paths: [/typed]
     annotations: {<<: *jwt, jwt-token-type: at+jwt}
     ingresses:

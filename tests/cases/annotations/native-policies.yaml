@@ -230,7 +230,6 @@ cases:
 
   - name: trusted-proxies
     needs_haproxy: A trace assumes that no proxy is in front.
-    current_edition_only: true
     annotations: {trusted-proxies: "<net>.7, 198.51.100.0/24", allow-list: 192.0.2.0/24, https-redirect: true, hsts: max-age=60}
     requests:
       - source: 7
@@ -246,7 +245,6 @@ cases:
       - {scheme: http, headers: {X-Forwarded-For: 192.0.2.7, X-Forwarded-Proto: https}, expect: 308}
 
   - name: fixed-response
-    current_edition_only: true
     annotations: {fixed-response-body: "User-agent: *\nDisallow: /$host%[src]|\n", allow-list: <net>.7}
     ingresses:
       - {paths: [/down], annotations: {fixed-response-status: 503, fixed-response-body: <h1>Later</h1>, fixed-response-content-type: text/html}}
@@ -258,7 +256,6 @@ cases:
       - {path: /empty, expect: {status: 204, body: "", backend: none}}
 
   - name: preserve-path
-    current_edition_only: true
     annotations: {preserve-path: true}
     ingresses:
       - {paths: [/bucket/admin], service: other, annotations: {allow-list: <net>.7}}
@@ -269,7 +266,6 @@ cases:
       - {path: /bucket/admin/../receipt, expect: {backend: app, saw: {path: /bucket/receipt}}}
 
   - name: compression
-    current_edition_only: true
     annotations: {compression: true}
     ingresses:
       - {paths: [/off], annotations: {compression: false}}
@@ -278,7 +274,6 @@ cases:
       - {path: /off, headers: *text, expect: {headers: {Content-Encoding: null}}}
 
   - name: repeatable-requests
-    current_edition_only: true
     annotations: {repeatable-requests: true}
     ingresses:
       - {paths: [/once]}
@@ -288,21 +283,10 @@ cases:
       - {path: /once, headers: *expect, body: 10, expect: {saw: {headers: {connection: close}}}}
       - {path: /once, method: OPTIONS, expect: {saw: {headers: {connection: null}}}}
 
-  - name: newer-options-in-the-second-edition
-    config: {templating: {libraryEdition: v2}}
-    current_edition_only: true
-    annotations_only: it names an edition
-    reload: true
-    annotations: {preserve-path: true, repeatable-requests: true}
-    findings: [UnsupportedAnnotation preserve-path ... edition v3]
-    requests:
-      - {path: /a//b, expect: {saw: {path: /a/b}}}
-
   - name: nginx-compatible
     ingresses:
       - {paths: [/buffered], annotations: {nginx-compatible: true}}
       - {paths: [/streamed], annotations: {nginx-compatible: true, request-buffering: false}}
-    current_edition_only: true
     requests:
       - {path: /buffered, body: 100, chunked: true, http2: false, expect: {saw: {body: 100, headers: {content-length: "100"}}}}
       - {path: /streamed, body: 100, chunked: true, http2: false, expect: {saw: {body: 100, headers: {content-length: null}}}}
@@ -316,7 +300,6 @@ cases:
       nginx-location-snippet: |
         auth_request_set $name $upstream_http_x_user;
         proxy_set_header X-Name $name;
-    current_edition_only: true
     requests:
       - {path: /metrics, headers: {Cookie: session=alice}, expect: 403}
       - headers: {Cookie: session=alice, X-Name: root}
@@ -324,14 +307,12 @@ cases:
 
   - name: preflight-for-the-backend
     annotations: {cors: true, cors-preflight: false}
-    current_edition_only: true
     requests:
       - {method: OPTIONS, headers: *preflight, expect: {backend: app, headers: {access-control-allow-origin: "*"}}}
 
   - name: private-affinity
     service: pool
     annotations: {affinity-cookie: sid, affinity-private: true}
-    current_edition_only: true
     requests:
       - {expect: {headers: {set-cookie: "~^sid=", cache-control: private}}}
       - {cookies: true, expect: {backend: previous, headers: {cache-control: null}}}

@@ -10,7 +10,6 @@ cases:
 
   - name: a-wrong-basic-value-costs-only-its-option
     annotations_only: The API server rejects these in a policy.
-    current_edition_only: true
     annotations: {hsts: "true", load-balance: heavy, timeout-server: soon, response-headers: "X-Kept: 1"}
     findings: [InvalidValue haptic.rs/hsts ... max-age=31536000, InvalidValue haptic.rs/load-balance ... leastconn, InvalidValue haptic.rs/timeout-server]
     requests:

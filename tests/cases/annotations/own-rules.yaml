@@ -28,7 +28,6 @@ cases:
       - {path: /a//%7E, body: 100000, chunked: true, expect: {saw: {path: /a//%7E, headers: {x-haptic-target: null}}}}
       - {path: /a, headers: {X-Haptic-Target: /metrics}, body: 100000, chunked: true, expect: {saw: {path: /a}}}
 
-  # On HAProxy 3.0, a script of `lua-load` cannot run for an error page.
   - name: script-for-an-error-page
     annotations: {default-backend: errors, custom-http-errors: 404}
     requests:

@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use haptic_test_support::binary;
+use haptic_test_support::{binary, tools};
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -48,6 +48,15 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 const STATUSES: [&str; 4] = ["config", "pods", "objects", "plugins"];
 /// The number of log lines printed when a test fails.
 const LOG_TAIL_LINES: usize = 120;
+
+// === impl RunOptions ===
+
+impl RunOptions {
+    /// Returns the options that start the binary from `make previous-release`.
+    pub fn previous_release() -> Self {
+        Self { program: Some(tools::directory("previous-release").join("haptic")), ..Self::default() }
+    }
+}
 
 // === impl Haptic ===
 

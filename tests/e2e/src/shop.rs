@@ -31,6 +31,8 @@ pub const CONFIG: &str = "common/config.yaml";
 /// The EndpointSlices of both services.
 pub const SLICES: &str = "standalone/endpointslices.yaml";
 
+/// The directory with a copy of each bundled library.
+const LIBRARIES: &str = "common/libraries";
 /// The configuration's reference to the library that the example's `admin` directory needs.
 const ANNOTATIONS: &str = "    - {name: annotations, bundled: true}\n";
 
@@ -185,6 +187,41 @@ impl Shop {
     /// Adds these bundled libraries to the configuration, unless it already refers to them.
     pub fn add_libraries(&self, names: &[&str]) -> Result<()> {
         names.iter().try_for_each(|name| self.add_reference("libraryRefs", json!({ "name": name, "bundled": true })))
+    }
+
+    /// Writes a library as `haptic library export` does, so that a test may edit it, and returns the manifest's path.
+    /// Adds the library to the configuration, unless it already refers to it.
+    pub fn export_library(&self, name: &str) -> Result<String> {
+        let packed = fs::read_to_string(repository_path(&format!("charts/libraries/{name}.yaml")))?;
+        let mut library: serde_norway::Value = serde_norway::from_str(&packed)?;
+        let origin = format!("{name}@{}", env!("CARGO_PKG_VERSION"));
+        library["metadata"]["annotations"]["haptic.rs/copy-of"] = origin.into();
+
+        let path = format!("{LIBRARIES}/{name}.yaml");
+        self.write(&path, &serde_norway::to_string(&library)?)?;
+        self.add_reference("libraryRefs", json!({ "name": name }))?;
+        Ok(path)
+    }
+
+    /// Exports a library, and appends text to one of its snippets.
+    pub fn append_to_snippet(&self, library: &str, snippet: &str, text: &str) -> Result<()> {
+        let path = self.export_library(library)?;
+        let mut manifest: serde_json::Value = serde_norway::from_str(&self.read(&path)?)?;
+        let template = &mut manifest["spec"]["templateSnippets"][snippet]["template"];
+        let original = template.as_str().with_context(|| format!("{library} has no snippet `{snippet}`"))?;
+        *template = format!("{original}{text}\n").into();
+        self.write(&path, &manifest.to_string())
+    }
+
+    /// Removes the copies of the libraries, so that each binary uses its own.
+    pub fn use_bundled_libraries(&self) -> Result<()> {
+        let mut config: serde_json::Value = serde_norway::from_str(&self.read(CONFIG)?)?;
+        for reference in config["spec"]["libraryRefs"].as_array_mut().into_iter().flatten() {
+            *reference = json!({ "name": reference["name"], "bundled": true });
+        }
+        self.write(CONFIG, &serde_norway::to_string(&config)?)?;
+
+        fs::remove_dir_all(self.manifests().join(LIBRARIES)).context("remove the libraries")
     }
 
     /// Adds a built-in plugin to the configuration.

@@ -220,14 +220,12 @@ cases:
       - {path: [/required, /subject], scheme: both, certificate: alice, headers: *forged, expect: {status: {400: [0, 1], 403: [0, 1]}, backend: none}}
 
   - name: fixed-response-without-backends
-    current_edition_only: true
     routes: [{rules: [{path: /, backendRefs: []}]}]
     policies: [{targets: [HTTPRoute/route-1], fixedResponseStatus: 418, fixedResponseBody: tea}]
     requests:
       - {expect: {status: 418, body: tea}}
 
   - name: trusted-proxies-of-a-gateway
-    current_edition_only: true
     gateway: {}
     routes: [{}]
     policies:
@@ -238,7 +236,6 @@ cases:
       - {headers: {X-Forwarded-For: 192.0.2.7}, expect: 403}
 
   - name: credentials-expose-no-wildcard
-    current_edition_only: true
     routes:
       - rules:
           - path: /
@@ -269,7 +266,6 @@ cases:
       - {headers: {X-Kind: a b}, expect: {headers: {X-B: a b, X-C: DENY, X-D: a b}, saw: {headers: {x-a: a b}}}}
 
   - name: satisfy-of-another-policy
-    current_edition_only: true
     secrets: {keys: {acme: an-invented-key}}
     routes: [{}]
     policies:

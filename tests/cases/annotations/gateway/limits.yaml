@@ -9,11 +9,7 @@ anchors:
   wildcard: &wildcard {name: wildcard, namespace: <other_namespace>, hostnames: ["*.<host>"], rules: [{service: other}], age: 1}
   closed: &closed {host: a.<host>, path: [/admin, /admin/x, /x/..%2Fadmin], expect: 403}
   open: &open {host: a.<host>, path: /public, expect: {backend: other}}
-  # These snippets run out of fuel after a route's translation, and before an Ingress has declared any path to close.
-  exhausted: &exhausted
-    templateSnippets:
-      _gateway-missing-parents: {template: &exhaust '{% for _ in range(9999 if item.metadata.name is startingwith("heavy") else 0) %}{{ ("x" * 1000000) | length }}{% endfor %}'}
-      _annotated-options: {template: *exhaust}
+  exhaust: &exhaust '{% for _ in range(9999 if item.metadata.name is startingwith("heavy") else 0) %}{{ ("x" * 1000000) | length }}{% endfor %}'
 cases:
   - name: own-policies
     routes: [{hostnames: [a.<host>], rules: *rules}, *wildcard]
@@ -29,8 +25,9 @@ cases:
     findings: [InvalidValue counted for each backend, RouteClosed]
     requests: [*closed, *open, {host: a.<host>, path: /sibling, expect: {backend: app}}]
 
+  # The fuel runs out after a route's translation.
   - name: out-of-fuel
-    config: *exhausted
+    edited_library: {name: gateway-routes, snippet: _gateway-route, append: *exhaust}
     routes:
       - {name: heavy, hostnames: [a.<host>], rules: [{path: /admin, policy: policy-1}]}
       - {name: heavy-wildcard, hostnames: ["*.b.<host>"], rules: [{path: /admin, policy: policy-1}]}
@@ -46,8 +43,9 @@ cases:
       - {host: c.<host>, path: /shop.Admin/Delete, expect: 403}
       - {host: d.<host>, expect: {backend: other}}
 
+  # The fuel runs out before the Ingress has declared any path to close.
   - name: ingress
-    config: *exhausted
+    edited_library: {name: ingress, snippet: _ingress-annotations, append: *exhaust}
     ingresses:
       - {name: heavy, host: a.<host>, paths: [/admin], annotations: {haptic.rs/allow-list: <client>}}
       - {name: heavy-named, host: b.<host>, paths: [/admin], annotations: {haptic.rs/route-policy: policy-1}}

@@ -261,10 +261,8 @@ cases:
       - {path: [/rewrite/secret, /headers/secret], expect: {status: 403, headers: *untouched}}
       - {path: /rewrite/a, expect: {saw: {path: /new, headers: {x-path: /rewrite/a}}}}
 
-  # An older override of a script has this effect.
-  - name: default-snippet-holds-without-levels
+  - name: default-snippet-holds-beside-satisfy-any
     without: [haproxytech, haproxy-ingress]
-    config: {templateSnippets: {_route-levels: {template: "{% macro has_levels() %}{{ returns(false) }}{% endmacro %}"}}}
     settings:
       default_annotations:
         nginx.ingress.kubernetes.io/configuration-snippet: "allow <net>.7; deny all; proxy_set_header X-Path $uri;"

@@ -123,7 +123,7 @@ async fn edit_longest_list(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(edit_longest_list:
     #[ignore = "make test-proxy, long"]
-    the_longest_list_changes_without_a_reload_on_3_0 = "3.0",
+    the_longest_list_changes_without_a_reload_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     the_longest_list_changes_without_a_reload_on_3_4 = "3.4",
 );

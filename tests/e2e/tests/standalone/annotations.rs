@@ -4,7 +4,6 @@ mod case;
 mod client;
 mod conversion;
 mod dns;
-mod editions;
 mod expect;
 mod findings;
 mod gateways;
@@ -63,15 +62,11 @@ async fn cases_pass_as_written() -> Result<()> {
 
 on_haproxy!(cases_pass:
     #[ignore = "make test-proxy, long"]
-    cases_pass_on_3_0 = "3.0",
-    #[ignore = "make test-proxy, long"]
     cases_pass_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     cases_pass_on_3_4 = "3.4",
 );
 on_haproxy!(cases_pass_as_policies:
-    #[ignore = "make test-proxy, long"]
-    cases_pass_as_policies_on_3_0 = "3.0",
     #[ignore = "make test-proxy, long"]
     cases_pass_as_policies_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
@@ -80,7 +75,7 @@ on_haproxy!(cases_pass_as_policies:
 
 on_haproxy!(cases_pass_after_conversion:
     #[ignore = "make test-proxy, long"]
-    cases_pass_after_conversion_on_3_0 = "3.0",
+    cases_pass_after_conversion_on_3_2 = "3.2",
     #[ignore = "make test-proxy, long"]
     cases_pass_after_conversion_on_3_4 = "3.4",
 );
@@ -100,7 +95,7 @@ mod oauth2_proxy {
 
     haptic_e2e::on_haproxy!(oauth2_proxy_signs_in:
         #[ignore = "make test-proxy, long"]
-        signs_in_on_3_0 = "3.0",
+        signs_in_on_3_2 = "3.2",
         #[ignore = "make test-proxy"]
         signs_in_on_3_4 = "3.4",
     );
@@ -119,7 +114,7 @@ mod http3 {
         let is_sampled = |source: &Source| {
             source.case.has_default_configuration() && FILES.iter().any(|file| source.label.starts_with(file))
         };
-        for haproxy in builds(if is_long_run() { &["3.0", "3.4"] } else { &["3.4"] }) {
+        for haproxy in builds(if is_long_run() { &["3.2", "3.4"] } else { &["3.4"] }) {
             run_cases(&haproxy, ANNOTATION_CASES, &matrix::HTTP3, is_sampled).await?;
         }
         Ok(())
@@ -194,11 +189,6 @@ fn selection() -> String {
     env::var("HAPTIC_CASES").unwrap_or_default()
 }
 
-/// Returns the release whose libraries replace the current ones.
-fn release() -> Option<String> {
-    env::var("HAPTIC_CASES_RELEASE").ok()
-}
-
 async fn run_cases(
     haproxy: &HaproxyBuild,
     directory: &str,
@@ -210,8 +200,7 @@ async fn run_cases(
     run_sources(haproxy, sources.into_iter().filter(filter).collect(), variants).await
 }
 
-async fn run_sources(haproxy: &HaproxyBuild, mut sources: Vec<Source>, variants: &[Variant]) -> Result<()> {
-    sources.retain(|source| release().is_none() || source.case.suits_a_release());
+async fn run_sources(haproxy: &HaproxyBuild, sources: Vec<Source>, variants: &[Variant]) -> Result<()> {
     let keys = vocabulary::keys()?;
     let groups = group_sources(sources);
     let runs = groups.iter().map(|group| run::group(haproxy, group, &keys, variants));

@@ -62,8 +62,6 @@ async fn new_route(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(new_route:
     #[ignore = "make test"]
-    adds_a_route_with_one_reload_and_no_failed_request_on_3_0 = "3.0",
-    #[ignore = "make test"]
     adds_a_route_with_one_reload_and_no_failed_request_on_3_2 = "3.2",
     #[ignore = "make test"]
     adds_a_route_with_no_reload_and_no_failed_request_on_3_4 = "3.4",
@@ -101,8 +99,6 @@ async fn wait_for_certificate(shop: &Shop, sni: Sni<'_>, expected: &Certificate)
 
 on_haproxy!(rotation:
     #[ignore = "make test"]
-    rotates_certificates_without_reload_on_3_0 = "3.0",
-    #[ignore = "make test, long"]
     rotates_certificates_without_reload_on_3_2 = "3.2",
     #[ignore = "make test"]
     rotates_certificates_without_reload_on_3_4 = "3.4",
@@ -141,8 +137,6 @@ async fn wrong_key(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(wrong_key:
     #[ignore = "make test"]
-    wrong_key_affects_only_its_own_certificate_on_3_0 = "3.0",
-    #[ignore = "make test, long"]
     wrong_key_affects_only_its_own_certificate_on_3_2 = "3.2",
     #[ignore = "make test"]
     wrong_key_affects_only_its_own_certificate_on_3_4 = "3.4",
@@ -183,8 +177,6 @@ async fn flapping(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(flapping:
     #[ignore = "make test"]
-    flapping_pod_with_an_open_connection_causes_no_reload_on_3_0 = "3.0",
-    #[ignore = "make test, long"]
     flapping_pod_with_an_open_connection_causes_no_reload_on_3_2 = "3.2",
     #[ignore = "make test"]
     flapping_pod_with_an_open_connection_causes_no_reload_on_3_4 = "3.4",

@@ -206,7 +206,7 @@ async fn diff_prints_the_verdict_first() -> Result<()> {
     ensure!(same.code == 0 && same.out.starts_with("noop\n"), "{}{}", same.out, same.err);
     new.write("standalone/new.yaml", &new.route("new", "new.localhost"))?;
     for (version, first, expected) in
-        [("3.4", "runtime\n", "run add backend"), ("3.0", "reload\n", "HAProxy 3.0 cannot add a backend at run time")]
+        [("3.4", "runtime\n", "run add backend"), ("3.2", "reload\n", "HAProxy 3.2 cannot add a backend at run time")]
     {
         let mut rest = from.clone();
         rest.extend(["--haproxy-version", version]);
@@ -293,36 +293,14 @@ async fn template_guide_examples_work() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "make test"]
-async fn each_part_of_the_ingress_snippet_can_be_overridden_alone() -> Result<()> {
-    let guide = repository_path("docs/routing/ingress.md");
-    let documented = block(&guide, "## Overriding a part", "yaml")?;
-    let part = |name: &str, text: &str| format!("templateSnippets:\n  ingress-{name}:\n    template: '{text}'\n");
-    let fixed_server = r#"{{ server("fixed", "192.0.2.9", 80) }}"#;
-    let define = |signature: &str, body: &str| format!("{{% macro {signature} %}}{body}{{% endmacro %}}");
-    let backend = r#"{% call backend(name, from="haptic", balance="first") %}{{ servers(ref) }}{% endcall %}"#;
-    let names = define("shortened(name)", "{{ name }}") + &define("name_of(ref)", "own-{{ item.metadata.name }}");
-    let route = r#"{{ declare("all-" ~ item.metadata.name, path.backend.service) }}"#;
-    for (snippets, expected) in [
-        (documented, "timeout server 2m"),
-        (
-            part("annotations", r#"{% set balance, check, settings = "static-rr", none, [] | words %}"#),
-            "balance static-rr",
-        ),
-        (part("names", &names), "backend own-web "),
-        (
-            part("endpoints", &define("endpoint_servers(ref, service, port, options)", fixed_server)),
-            "server fixed 192.0.2.9",
-        ),
-        (part("service", &define("servers(ref)", fixed_server)), "server fixed 192.0.2.9"),
-        (part("backend", &define("declare(name, ref)", backend)), "balance first"),
-        (part("path", &define("route(host, path)", route)), "backend all-web "),
-    ] {
-        let shop = Shop::open().await?;
-        let indented: String = snippets.lines().map(|line| format!("  {line}\n")).collect();
-        shop.edit(CONFIG, "  templateSnippets:\n", &indented)?;
-        let config = haptic(&with("render", &directories(&shop), &[]))?;
-        ensure!(config.code == 0 && config.out.contains(expected), "{snippets}{}{}", config.out, config.err);
-    }
+async fn documented_override_adds_rules_to_a_backend() -> Result<()> {
+    let documented = block(&repository_path("docs/routing/ingress.md"), "## Overriding a part", "yaml")?;
+    let indented: String = documented.lines().map(|line| format!("  {line}\n")).collect();
+    let shop = Shop::open().await?;
+    shop.edit(CONFIG, "  templateSnippets:\n", &indented)?;
+
+    let config = haptic(&with("render", &directories(&shop), &[]))?;
+    ensure!(config.code == 0 && config.out.contains("timeout server 2m"), "{}{}", config.out, config.err);
     Ok(())
 }
 

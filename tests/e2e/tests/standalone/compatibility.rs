@@ -1,14 +1,11 @@
 //! Compatibility with each release, from the fixtures in `tests/cases/compatibility`.
 
 mod checks;
-mod guards;
 mod imported_site;
-mod manual;
+mod libraries;
 mod names;
-mod overrides;
 mod plugin;
 mod route_list;
-mod settings;
 mod state;
 mod store;
 
@@ -19,6 +16,7 @@ const SECOND_RELEASE: &str = RELEASES[1];
 const THIRD_RELEASE: &str = RELEASES[2];
 const FOURTH_RELEASE: &str = RELEASES[3];
 const FIFTH_RELEASE: &str = RELEASES[4];
+const SIXTH_RELEASE: &str = RELEASES[5];
 
 /// The chart's default image tag is the version. With an equal one, an upgrade would keep the old images.
 #[test]

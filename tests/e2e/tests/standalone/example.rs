@@ -30,7 +30,7 @@ async fn admin_needs_the_password(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(admin_needs_the_password:
     #[ignore = "make test, long"]
-    admin_needs_the_password_on_3_0 = "3.0",
+    admin_needs_the_password_on_3_2 = "3.2",
     #[ignore = "make test"]
     admin_needs_the_password_on_3_4 = "3.4",
 );

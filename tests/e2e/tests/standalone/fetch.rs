@@ -16,7 +16,7 @@ const TOKEN: &str = "s3cr3t-t0ken";
 
 on_haproxy!(refresh:
     #[ignore = "make test-proxy, long"]
-    content_is_validated_and_kept_on_3_0 = "3.0",
+    content_is_validated_and_kept_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     content_is_validated_and_kept_on_3_4 = "3.4",
 );

@@ -140,12 +140,14 @@ fn every_kind_of_input_renders_the_same() -> Result<()> {
 
 #[test]
 #[ignore = "make test"]
-fn library_prints_the_charts_files_and_nothing_is_overwritten() -> Result<()> {
+fn library_prints_the_packed_files_and_nothing_is_overwritten() -> Result<()> {
     let directory = Directory::new()?;
     let list = directory.ok("haptic library list")?;
     assert!(list.lines().any(|line| line.split_whitespace().take(2).eq(["ingress", "1"])), "{list}");
-    let chart = repository_path("charts/libraries/ssl.yaml");
-    assert_eq!(directory.ok("haptic library show ssl")?, fs::read_to_string(chart)?);
+    let packed: Value = serde_norway::from_str(&fs::read_to_string(repository_path("charts/libraries/ssl.yaml"))?)?;
+    let shown: Value = serde_norway::from_str(&directory.ok("haptic library show ssl")?)?;
+    assert_eq!(shown["spec"], packed["spec"]);
+    assert_eq!(shown["metadata"]["annotations"]["haptic.rs/copy-of"], concat!("ssl@", env!("CARGO_PKG_VERSION")));
     assert!(directory.ok("haptic library show ssl --snippet global/50-ssl")?.starts_with("ssl-default-bind-options"));
     directory.ok("echo mine | tee ssl.yaml >example.yaml")?;
     for (script, message) in [

@@ -97,7 +97,7 @@ async fn never_open(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(never_open:
     #[ignore = "make test-proxy, core"]
-    protected_path_is_never_open_on_3_0 = "3.0",
+    protected_path_is_never_open_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     protected_path_is_never_open_on_3_4 = "3.4",
 );

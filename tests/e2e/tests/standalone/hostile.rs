@@ -74,7 +74,7 @@ fn directives(config: &str) -> BTreeSet<String> {
 
 on_haproxy!(hostile_ingress:
     #[ignore = "make test-proxy, long"]
-    skips_hostile_objects_on_3_0 = "3.0",
+    skips_hostile_objects_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     skips_hostile_objects_on_3_4 = "3.4",
 );

@@ -127,7 +127,7 @@ impl Change {
 
 on_haproxy!(killed_at_every_step:
     #[ignore = "make test-proxy"]
-    converges_after_kill_on_3_0 = "3.0",
+    converges_after_kill_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     converges_after_kill_on_3_4 = "3.4",
 );

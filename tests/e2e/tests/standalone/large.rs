@@ -148,7 +148,7 @@ async fn scoped_check(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(scoped_check:
     #[ignore = "make test-proxy, long"]
-    bundled_libraries_pass_a_scoped_check_on_3_0 = "3.0",
+    bundled_libraries_pass_a_scoped_check_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     bundled_libraries_pass_a_scoped_check_on_3_4 = "3.4",
 );
@@ -173,7 +173,7 @@ async fn restart(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(restart:
     #[ignore = "make test-proxy, long"]
-    restart_keeps_an_unchecked_restriction_on_3_0 = "3.0",
+    restart_keeps_an_unchecked_restriction_on_3_2 = "3.2",
     #[ignore = "make test-proxy, core"]
     restart_keeps_an_unchecked_restriction_on_3_4 = "3.4",
 );
@@ -227,7 +227,7 @@ async fn rejections(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(rejections:
     #[ignore = "make test-proxy, long"]
-    rejections_undo_no_restriction_and_stop_no_other_change_on_3_0 = "3.0",
+    rejections_undo_no_restriction_and_stop_no_other_change_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     rejections_undo_no_restriction_and_stop_no_other_change_on_3_4 = "3.4",
 );

@@ -6,8 +6,6 @@ use anyhow::{Context, Result, ensure};
 use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Load, SLICES, Shop, eventually, get, modules, on_haproxy, within};
 use sha2::{Digest, Sha256};
 
-const BASE: &str = "common/libraries/base.yaml";
-
 /// Breaks a file, waits for the error and checks that nothing changed. Then restores the file and checks that changes
 /// are applied again.
 async fn assert_rejected(shop: &Shop, haptic: &Haptic, path: &str, broken: &str, expected: &[&str]) -> Result<()> {
@@ -51,6 +49,7 @@ fn has_location(text: &str) -> bool {
 
 async fn bad_configurations(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
+    let export = shop.export_library("base")?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
 
     let config = shop.read(CONFIG)?;
@@ -65,23 +64,23 @@ async fn bad_configurations(haproxy: HaproxyBuild) -> Result<()> {
     assert_ne!(incomplete, config);
     assert_rejected(&shop, &haptic, CONFIG, &incomplete, &["503.http", "error-file"]).await?;
 
-    let base = shop.read(BASE)?;
+    let base = shop.read(&export)?;
     let line =
         base.lines().find(|line| line.trim() == "default-path config").context("base.yaml has no global section")?;
     let forbidden =
         base.replace(line, &line.replace("default-path config", "default-path config\n        insecure-fork-wanted"));
-    assert_rejected(&shop, &haptic, BASE, &forbidden, &["insecure-fork-wanted", "policy"]).await?;
+    assert_rejected(&shop, &haptic, &export, &forbidden, &["insecure-fork-wanted", "policy"]).await?;
 
     // Only HAProxy itself rejects this one.
     let unknown =
         base.replace(line, &line.replace("default-path config", "default-path config\n        no-such-directive 1"));
-    assert_rejected(&shop, &haptic, BASE, &unknown, &["no-such-directive"]).await?;
+    assert_rejected(&shop, &haptic, &export, &unknown, &["no-such-directive"]).await?;
     Ok(())
 }
 
 on_haproxy!(bad_configurations:
     #[ignore = "make test, long"]
-    keeps_the_last_good_configuration_on_3_0 = "3.0",
+    keeps_the_last_good_configuration_on_3_2 = "3.2",
     #[ignore = "make test"]
     keeps_the_last_good_configuration_on_3_4 = "3.4",
 );

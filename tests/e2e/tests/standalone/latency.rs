@@ -58,8 +58,6 @@ async fn endpoint_change(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(endpoint_change:
     #[ignore = "make test-proxy, long, alone"]
-    endpoint_change_moves_traffic_at_once_on_3_0 = "3.0",
-    #[ignore = "make test-proxy, long, alone"]
     endpoint_change_moves_traffic_at_once_on_3_2 = "3.2",
     #[ignore = "make test-proxy, alone"]
     endpoint_change_moves_traffic_at_once_on_3_4 = "3.4",

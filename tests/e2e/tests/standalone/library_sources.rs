@@ -28,19 +28,22 @@ async fn custom_resource_gets_an_address_list_and_a_rewrite_and_a_misspelling_cl
         shop.write(&format!("common/{name}"), &text)?;
     }
     shop.edit(CONFIG, "  libraryRefs:\n", "  libraryRefs:\n    - {name: apps}\n")?;
+    let template = format!("common/{TEMPLATE}");
+    shop.edit(&template, "\"addresses\"", "\"adresses\"")?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
     let request = |path, client| shop.curl_tls("shop.localhost", path).source(client);
-    let allowed = request("/reports/2030?a=b", "127.0.0.9").reflect().await?;
+    for client in ["127.0.0.9", "127.0.0.20"] {
+        assert_eq!(request("/reports/2030", client).send().await?.status, 403, "{client}");
+    }
+    assert_eq!(request("/", "127.0.0.20").send().await?.status, 200);
+    eventually("the finding", async || haptic.status_text("objects").contains("adresses").then_some(())).await;
+
+    shop.edit(&template, "\"adresses\"", "\"addresses\"")?;
+    let allowed = request("/reports/2030?a=b", "127.0.0.9").header("X-Reflect: 1").until(200).await;
     assert!(allowed.body.contains(" /internal/2030?a=b"), "{}", allowed.body);
     for path in ["/reports", "/reports/2030", "/reports;a", "/a/..%2Freports"] {
         assert_eq!(request(path, "127.0.0.20").send().await?.status, 403, "{path}");
     }
-
-    shop.edit(&format!("common/{TEMPLATE}"), "\"addresses\"", "\"adresses\"")?;
-    request("/reports/2030", "127.0.0.9").until(403).await;
-    assert_eq!(request("/reports/2030", "127.0.0.20").send().await?.status, 403);
-    assert_eq!(request("/", "127.0.0.20").send().await?.status, 200);
-    eventually("the finding", async || haptic.status_text("objects").contains("adresses").then_some(())).await;
     Ok(())
 }
 
@@ -85,24 +88,6 @@ fn one_reference_loads_all_that_ingress_nginx_needs() -> Result<()> {
     assert!(workspace.render("maps/path-prefix.map")?.contains("418"));
     let (_, explained) = workspace.run(&["explain", "--host", "shop.localhost"])?;
     assert!(explained.contains("snippet ingress,") && explained.contains("policies  "), "{explained}");
-    Ok(())
-}
-
-#[test]
-#[ignore = "make test-proxy"]
-fn overridden_algorithm_wins_over_the_annotations() -> Result<()> {
-    let template = "{% set balance, check, settings = 'static-rr', none, [] | words %}";
-    let annotations = [("haptic.rs/cors", "true"), ("haptic.rs/load-balance", "source")];
-    let spec = json!({
-        "libraryRefs": [{ "name": "annotations", "bundled": true }],
-        "templateSnippets": { "ingress-annotations": { "template": template } },
-    });
-    let workspace = Workspace::new()?;
-    workspace.write_manifest("config.json", &config(spec))?;
-    workspace.write_manifest("objects.yaml", libraries::OBJECTS)?;
-    workspace.write_manifest("ingress.json", &ingress("web", "shop.localhost", "/", &annotations, "web"))?;
-    let (_, output) = workspace.run(&["render"])?;
-    assert!(output.contains("balance static-rr"), "{output}");
     Ok(())
 }
 

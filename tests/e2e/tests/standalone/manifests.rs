@@ -245,7 +245,7 @@ async fn broken_file_across_a_restart(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(broken_file_across_a_restart:
     #[ignore = "make test-proxy, long"]
-    a_broken_file_keeps_its_routes_across_a_restart_on_3_0 = "3.0",
+    a_broken_file_keeps_its_routes_across_a_restart_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     a_broken_file_keeps_its_routes_across_a_restart_on_3_4 = "3.4",
 );

@@ -155,19 +155,19 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Librari
 
 on_haproxy!(with_annotations_and_gateway_routes:
     #[ignore = "make test-proxy, long"]
-    annotations_and_gateway_routes_equal_a_fresh_haproxy_on_3_0 = "3.0",
+    annotations_and_gateway_routes_equal_a_fresh_haproxy_on_3_2 = "3.2",
     #[ignore = "make test-proxy, long"]
     annotations_and_gateway_routes_equal_a_fresh_haproxy_on_3_4 = "3.4",
 );
 on_haproxy!(with_paused_gate:
     #[ignore = "make test-proxy, long"]
-    large_installation_equals_a_fresh_haproxy_on_3_0 = "3.0",
+    large_installation_equals_a_fresh_haproxy_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     large_installation_equals_a_fresh_haproxy_on_3_4 = "3.4",
 );
 on_haproxy!(with_ingresses:
     #[ignore = "make test-proxy"]
-    a_deployed_worker_equals_a_fresh_haproxy_on_3_0 = "3.0",
+    a_deployed_worker_equals_a_fresh_haproxy_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     a_deployed_worker_equals_a_fresh_haproxy_on_3_4 = "3.4",
 );

@@ -169,8 +169,6 @@ async fn haproxy_metrics(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(haproxy_metrics:
     #[ignore = "make test-proxy"]
-    haproxy_3_0_exports_the_metrics_of_the_traffic_dashboard = "3.0",
-    #[ignore = "make test-proxy"]
     haproxy_3_2_exports_the_metrics_of_the_traffic_dashboard = "3.2",
     #[ignore = "make test-proxy"]
     haproxy_3_4_exports_the_metrics_of_the_traffic_dashboard = "3.4",

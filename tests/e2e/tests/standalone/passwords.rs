@@ -69,7 +69,7 @@ async fn password_hashes(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(password_hashes:
     #[ignore = "make test-proxy, long"]
-    haproxy_accepts_every_format_on_3_0 = "3.0",
+    haproxy_accepts_every_format_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     haproxy_accepts_every_format_on_3_4 = "3.4",
 );

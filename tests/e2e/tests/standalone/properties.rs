@@ -30,12 +30,6 @@ struct Stage {
     _echoes: Vec<Echo>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Libraries {
-    Current,
-    FirstEdition,
-}
-
 #[derive(Clone, Copy, Debug)]
 enum Apply {
     AtRuntimeIfPossible,
@@ -52,21 +46,11 @@ const DEPLOY_TIMEOUT: Duration = Duration::from_mins(3);
 
 impl Stage {
     async fn open(haproxy: &HaproxyBuild, namespaces: &[String]) -> Result<Self> {
-        Self::open_with(haproxy, namespaces, Libraries::Current, &json!({})).await
+        Self::open_with(haproxy, namespaces, &json!({})).await
     }
 
-    async fn open_with(
-        haproxy: &HaproxyBuild,
-        namespaces: &[String],
-        libraries: Libraries,
-        settings: &Value,
-    ) -> Result<Self> {
+    async fn open_with(haproxy: &HaproxyBuild, namespaces: &[String], settings: &Value) -> Result<Self> {
         let shop = Shop::open().await?;
-        if libraries == Libraries::FirstEdition {
-            // Only the libraries of edition v1 have this snippet, and no generated object needs it.
-            let snippet = "\n  templateSnippets:\n    annotation-form/unused: {template: '{# none #}'}\n";
-            shop.edit(CONFIG, "\n  templateSnippets:\n", snippet)?;
-        }
         shop.edit(CONFIG, "\nspec:\n", "\nspec:\n  deployment: {minDeploymentInterval: 200ms}\n")?;
         shop.add_libraries(&["gateway", "ingress-nginx"])?;
         shop.add_plugin("nginx")?;

@@ -111,7 +111,7 @@ async fn tampered_worker(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(tampered_worker:
     #[ignore = "make test-proxy, long"]
-    drift_prevention_repairs_a_tampered_worker_on_3_0 = "3.0",
+    drift_prevention_repairs_a_tampered_worker_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     drift_prevention_repairs_a_tampered_worker_on_3_4 = "3.4",
 );
@@ -141,7 +141,7 @@ async fn stopped_worker(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(stopped_worker:
     #[ignore = "make test-proxy, long"]
-    a_stopped_worker_is_reported_and_replaced_on_3_0 = "3.0",
+    a_stopped_worker_is_reported_and_replaced_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     a_stopped_worker_is_reported_and_replaced_on_3_4 = "3.4",
 );
@@ -219,7 +219,7 @@ async fn crash_under_steady_change(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(crash_under_steady_change:
     #[ignore = "make test-proxy, long"]
-    a_crash_under_steady_change_restarts_from_a_recent_plan_on_3_0 = "3.0",
+    a_crash_under_steady_change_restarts_from_a_recent_plan_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     a_crash_under_steady_change_restarts_from_a_recent_plan_on_3_4 = "3.4",
 );
@@ -281,7 +281,7 @@ async fn busy_port(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(busy_port:
     #[ignore = "make test-proxy, long"]
-    a_busy_port_excludes_only_its_object_until_it_is_free_on_3_0 = "3.0",
+    a_busy_port_excludes_only_its_object_until_it_is_free_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     a_busy_port_excludes_only_its_object_until_it_is_free_on_3_4 = "3.4",
 );

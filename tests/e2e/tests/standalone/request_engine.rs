@@ -1,9 +1,9 @@
-//! Tests the request engine against the scripts of the previous edition, and at the limits of its input.
+//! Tests the request engine against the previous release, and at the limits of its input.
 
 mod generate;
 mod safety;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, fs, time::Duration};
 
 use anyhow::Result;
 use fastrand::Rng;
@@ -78,11 +78,6 @@ impl Request {
         // Only the order of one name's values has a meaning, also in the request that the backend reflects.
         response.headers.sort_by(|one, other| one.0.cmp(&other.0));
         let mut lines: Vec<_> = response.body.lines().collect();
-        // Only the current edition gives a POST a connection of its own.
-        if *method == "POST" && lines.contains(&"x-reflect: 1") {
-            lines.retain(|line| *line != "connection: close");
-            response.headers.retain(|(name, _)| name != "content-length");
-        }
         lines.sort_by_key(|line| line.split(':').next());
         response.body = lines.join("\n");
         Ok((actions, response))
@@ -222,37 +217,59 @@ async fn open(objects: &[Value]) -> Result<Shop> {
     Ok(shop)
 }
 
-async fn equals_the_previous_edition(haproxy: HaproxyBuild) -> Result<()> {
+async fn deploy(shop: &Shop, haproxy: &HaproxyBuild, options: RunOptions) -> Result<Haptic> {
+    let haptic = Haptic::start(shop, haproxy, options)?;
+    within(Duration::from_mins(1), "a deployment", async || haptic.deployed_plan()).await;
+    Ok(haptic)
+}
+
+async fn few_actions(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = open(&common_routes()?).await?;
+    let _haptic = deploy(&shop, &haproxy, RunOptions::default()).await?;
+    assert_common_routes_need_few_actions(&shop, haproxy.version).await
+}
+
+on_haproxy!(few_actions:
+    #[ignore = "make test-proxy, long"]
+    common_routes_need_few_actions_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"]
+    common_routes_need_few_actions_on_3_4 = "3.4",
+);
+
+/// Runs haptic on a new state directory, and returns its response to each request.
+async fn collect_responses(
+    shop: &Shop,
+    haproxy: &HaproxyBuild,
+    options: RunOptions,
+    requests: &[Request],
+) -> Result<Vec<HttpResponse>> {
+    let mut haptic = deploy(shop, haproxy, options).await?;
+    let mut responses = Vec::new();
+    for request in requests {
+        responses.push(request.send(shop).await?.1);
+    }
+
+    haptic.stop().await;
+    drop(haptic);
+    fs::remove_dir_all(shop.state())?;
+    Ok(responses)
+}
+
+async fn equals_the_previous_release(haproxy: HaproxyBuild) -> Result<()> {
     let seed = haptic_e2e::seed()?;
     let (objects, requests) = generate::cases(&mut Rng::with_seed(seed))?;
     let shop = open(&[common_routes()?, objects].concat()).await?;
-    let haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;
-    let (plan, _) = within(Duration::from_mins(1), "a deployment", async || haptic.deployed_plan()).await;
-    assert!(haptic.config()?.contains("lua.try_decision"), "the current edition must be in use");
-    assert_common_routes_need_few_actions(&shop, haproxy.version).await?;
+    shop.use_bundled_libraries()?;
 
-    let mut responses = Vec::new();
-    for request in &requests {
-        responses.push(request.send(&shop).await?.1);
-    }
-    let statuses: BTreeSet<_> = responses.iter().map(|response| response.status).collect();
+    let current = collect_responses(&shop, &haproxy, RunOptions::default(), &requests).await?;
+    let statuses: BTreeSet<_> = current.iter().map(|response| response.status).collect();
     assert!(statuses.is_superset(&[200, 204, 301, 400, 401, 403, 404].into()), "seed {seed} gives only {statuses:?}");
 
-    let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
-    config["spec"]["templating"]["libraryEdition"] = json!("v2");
-    shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
-    let has_scripts = || haptic.config().is_ok_and(|config| config.contains("lua.start_policy"));
-    let deployed = async || haptic.deployed_plan().filter(|deployed| *deployed != plan && has_scripts());
-    within(Duration::from_mins(1), "the previous edition", deployed).await;
+    let released = collect_responses(&shop, &haproxy, RunOptions::previous_release(), &requests).await?;
     let mut differences = Vec::new();
-    for (request, response) in requests.iter().zip(responses) {
-        let (_, scripted) = request.send(&shop).await?;
-        // Both reject the method if the filters run. For a path without a route, only the engine may need them to read the path.
-        let is_rejected_sooner = request.method == "get"
-            && request.target.contains('\\')
-            && (response.status, &*scripted.body) == (400, "no route");
-        if response != scripted && !is_rejected_sooner {
-            differences.push(format!("{request:?}\n  engine:  {response:?}\n  scripts: {scripted:?}"));
+    for (request, (now, before)) in requests.iter().zip(current.iter().zip(&released)) {
+        if now != before {
+            differences.push(format!("{request:?}\n  checkout: {now:?}\n  release:  {before:?}"));
         }
     }
     let count = differences.len();
@@ -260,13 +277,11 @@ async fn equals_the_previous_edition(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(equals_the_previous_edition:
-    #[ignore = "make test-proxy, long"]
-    responds_like_the_previous_edition_on_3_0 = "3.0",
-    #[ignore = "make test-proxy, long"]
-    responds_like_the_previous_edition_on_3_2 = "3.2",
-    #[ignore = "make test-proxy"]
-    responds_like_the_previous_edition_on_3_4 = "3.4",
+on_haproxy!(equals_the_previous_release:
+    #[ignore = "make test-upgrade, long"]
+    responds_like_the_previous_release_on_3_2 = "3.2",
+    #[ignore = "make test-upgrade"]
+    responds_like_the_previous_release_on_3_4 = "3.4",
 );
 
 /// A user's rule decodes the path, another breaks the route's filters, and a third takes the engine's input away.
@@ -318,7 +333,7 @@ async fn input_beyond_a_buffer_is_whole_and_errors_close_one_request(haproxy: Ha
 
 on_haproxy!(input_beyond_a_buffer_is_whole_and_errors_close_one_request:
     #[ignore = "make test-proxy, long"]
-    large_or_broken_input_on_3_0 = "3.0",
+    large_or_broken_input_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     large_or_broken_input_on_3_4 = "3.4",
 );

@@ -214,7 +214,7 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(traces:
     #[ignore = "make test-proxy, long"]
-    requests_become_spans_on_3_0 = "3.0",
+    requests_become_spans_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     requests_become_spans_on_3_4 = "3.4",
 );

@@ -17,7 +17,7 @@ on_haproxy!(prefers_nearby_endpoints:
     #[ignore = "make test-proxy"]
     requests_prefer_nearby_endpoints_and_new_ones_start_slowly_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    requests_prefer_nearby_endpoints_and_new_ones_start_slowly_on_3_0 = "3.0",
+    requests_prefer_nearby_endpoints_and_new_ones_start_slowly_on_3_2 = "3.2",
 );
 
 async fn prefers_nearby_endpoints(haproxy: HaproxyBuild) -> Result<()> {

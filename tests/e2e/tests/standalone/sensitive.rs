@@ -86,7 +86,7 @@ async fn secrets_stay_in_their_files(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(secrets_stay_in_their_files:
     #[ignore = "make test-proxy, long"]
-    content_is_never_shown_on_3_0 = "3.0",
+    content_is_never_shown_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     content_is_never_shown_on_3_4 = "3.4",
 );

@@ -45,8 +45,6 @@ async fn shop_is_served(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(shop_is_served:
     #[ignore = "make test"]
-    serves_the_shop_on_3_0 = "3.0",
-    #[ignore = "make test"]
     serves_the_shop_on_3_2 = "3.2",
     #[ignore = "make test"]
     serves_the_shop_on_3_4 = "3.4",
@@ -112,7 +110,7 @@ async fn stop_breaks_no_request(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(stop_breaks_no_request:
     #[ignore = "make test"]
-    stops_cleanly_under_load_on_3_0 = "3.0",
+    stops_cleanly_under_load_on_3_2 = "3.2",
     #[ignore = "make test"]
     stops_cleanly_under_load_on_3_4 = "3.4",
 );

@@ -82,7 +82,7 @@ async fn replace_backends(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(replace_backends:
     #[ignore = "make test-proxy, long"]
-    composite_entry_never_names_a_missing_backend_on_3_0 = "3.0",
+    composite_entry_never_names_a_missing_backend_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     composite_entry_never_names_a_missing_backend_on_3_4 = "3.4",
 );
@@ -106,7 +106,7 @@ async fn special_values(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(special_values:
     #[ignore = "make test-proxy, long"]
-    special_and_long_values_are_set_without_a_reload_on_3_0 = "3.0",
+    special_and_long_values_are_set_without_a_reload_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     special_and_long_values_are_set_without_a_reload_on_3_4 = "3.4",
 );

@@ -1,19 +1,16 @@
-//! An HTTP/2 client can end its stream before the announced length. With no text of the libraries may the next request
-//! become the rest of that body.
+//! An HTTP/2 client can end its stream before the announced length. The next request must not become the rest of
+//! that body.
 
 use std::{net::SocketAddr, time::Duration};
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Shop, ingress, on_haproxy};
-use haptic_test_support::releases::fixture;
-use serde_json::{Value, json};
+use haptic_e2e::{HaproxyBuild, Haptic, Shop, ingress, on_haproxy};
+use serde_json::json;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::{TcpListener, TcpStream},
     time::timeout,
 };
-
-use crate::product::read;
 
 const GATEWAY_PORT: u16 = 8090;
 const BACKEND_PORT: u16 = 9100;
@@ -27,65 +24,38 @@ const END_HEADERS: u8 = 4;
 /// `:status: 200` in HPACK.
 const STATUS_200: u8 = 0x88;
 
-#[derive(Clone, Copy, Debug)]
-enum Rules {
-    Edition(&'static str),
-    /// Edited copies of `ingress` and `routing` from this release.
-    Copies(&'static str),
-}
-
 /// An HTTP/2 connection with one stream. A client library would not end a stream early.
 struct Stream(TcpStream);
 
 on_haproxy!(next_request_is_no_part_of_a_short_body:
-    #[ignore = "make test-proxy, core"] next_request_is_no_part_of_a_short_body_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, core"] next_request_is_no_part_of_a_short_body_on_3_2 = "3.2",
     #[ignore = "make test-proxy, long"] next_request_is_no_part_of_a_short_body_on_3_4 = "3.4",
 );
 
 async fn next_request_is_no_part_of_a_short_body(haproxy: HaproxyBuild) -> Result<()> {
-    let editions = ["v3", "v2", "v1"].map(Rules::Edition);
-    for rules in editions.into_iter().chain(["3de99fa8", "175f22b6"].map(Rules::Copies)) {
-        let shop = shop_with(rules).await?;
-        let backend = tokio::spawn(refuse_uploads(TcpListener::bind((shop.address(31), BACKEND_PORT)).await?));
-        let _haptic = Haptic::serve(&shop, &haproxy).await?;
-        let gateway = SocketAddr::new(shop.http().ip(), GATEWAY_PORT);
-        let ingresses = ["plain", "repeatable", "metered"].map(|name| (name, shop.http()));
-        for (name, address) in ingresses.into_iter().chain([("timed", gateway)]) {
-            for method in ["POST", "GET"] {
-                let host = format!("{name}.test");
-                send_short_body(address, method, &host).await.with_context(|| format!("{rules:?}: {method} {host}"))?;
-                let status = timeout(Duration::from_secs(10), first_status_byte(address, &host)).await;
-                assert!(matches!(status, Ok(Ok(STATUS_200))), "{rules:?}: after {method} {host}: {status:?}");
-            }
+    let shop = open().await?;
+    let backend = tokio::spawn(refuse_uploads(TcpListener::bind((shop.address(31), BACKEND_PORT)).await?));
+    let _haptic = Haptic::serve(&shop, &haproxy).await?;
+    let gateway = SocketAddr::new(shop.http().ip(), GATEWAY_PORT);
+    let ingresses = ["plain", "repeatable", "metered"].map(|name| (name, shop.http()));
+    for (name, address) in ingresses.into_iter().chain([("timed", gateway)]) {
+        for method in ["POST", "GET"] {
+            let host = format!("{name}.test");
+            send_short_body(address, method, &host).await.with_context(|| format!("{method} {host}"))?;
+            let status = timeout(Duration::from_secs(10), first_status_byte(address, &host)).await;
+            assert!(matches!(status, Ok(Ok(STATUS_200))), "after {method} {host}: {status:?}");
         }
-        backend.abort();
     }
+    backend.abort();
     Ok(())
 }
 
-async fn shop_with(rules: Rules) -> Result<Shop> {
+async fn open() -> Result<Shop> {
     let shop = Shop::open().await?;
-    shop.add_libraries(&["routing", "annotations", "gateway"])?;
+    shop.add_libraries(&["annotations", "gateway"])?;
     shop.add_gateway(GATEWAY_PORT)?;
     // Each thread has its own idle connections.
     shop.configure(&json!({ "threads": 1 }))?;
-    let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
-    match rules {
-        Rules::Edition(name) => config["spec"]["templating"]["libraryEdition"] = name.into(),
-        Rules::Copies(release) => {
-            for name in ["ingress", "routing"] {
-                let path = fixture(release, "libraries").join(format!("{name}.yaml"));
-                let mut copy: Value = serde_norway::from_str(&read(&path)?)?;
-                copy["spec"]["templateSnippets"][format!("_edited-{name}")] = json!({ "template": "" });
-                shop.write(&format!("common/libraries/{name}.yaml"), &copy.to_string())?;
-                let references = config["spec"]["libraryRefs"].as_array_mut().into_iter().flatten();
-                for reference in references.filter(|reference| reference["name"] == name) {
-                    reference["bundled"] = false.into();
-                }
-            }
-        }
-    }
-    shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
 
     let metadata = json!({ "name": "early", "namespace": "shop", "labels": { "kubernetes.io/service-name": "early" } });
     let ports = json!([{ "name": "http", "port": 80 }]);

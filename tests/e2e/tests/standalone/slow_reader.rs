@@ -44,6 +44,6 @@ async fn paused_upload(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(paused_upload:
-    #[ignore = "make test-proxy"] a_paused_upload_completes_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] a_paused_upload_completes_on_3_2 = "3.2",
     #[ignore = "make test-proxy"] a_paused_upload_completes_on_3_4 = "3.4",
 );

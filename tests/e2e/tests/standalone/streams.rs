@@ -13,7 +13,7 @@ use crate::product::root;
 
 on_haproxy!(streams_pass:
     #[ignore = "make test-proxy"]
-    streams_pass_on_3_0 = "3.0",
+    streams_pass_on_3_2 = "3.2",
 );
 
 async fn streams_pass(haproxy: HaproxyBuild) -> Result<()> {

@@ -3,7 +3,7 @@
 use std::{fs, process::Stdio};
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{Curl, HaproxyBuild, Haptic, RunOptions, Shop, builds, on_haproxy};
+use haptic_e2e::{CONFIG, Curl, HaproxyBuild, Haptic, RunOptions, Shop, builds, on_haproxy};
 use serde_json::json;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
@@ -17,8 +17,6 @@ const OLD_CIPHER: [&str; 5] = ["--insecure", "--tls-max", "1.2", "--ciphers", "E
 
 on_haproxy!(traffic_is_unchanged:
     #[ignore = "make test-proxy"]
-    traffic_is_unchanged_on_3_0 = "3.0",
-    #[ignore = "make test-proxy, long"]
     traffic_is_unchanged_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     traffic_is_unchanged_on_3_4 = "3.4",
@@ -26,7 +24,7 @@ on_haproxy!(traffic_is_unchanged:
 
 on_haproxy!(nginx_routes_repeat_put_and_delete:
     #[ignore = "make test-proxy"]
-    nginx_routes_repeat_put_and_delete_on_3_0 = "3.0",
+    nginx_routes_repeat_put_and_delete_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     nginx_routes_repeat_put_and_delete_on_3_4 = "3.4",
 );
@@ -39,7 +37,7 @@ async fn run_scenarios(shop: &Shop, haproxy: &HaproxyBuild, library: &str) -> Re
     settings["error_pages"] = json!({ "502": { "body": "the pod has failed", "content_type": "text/x; a=\"b\"" } });
     shop.configure(&settings)?;
     let mut command = Command::new("node");
-    command.arg(root().join("tests/tools/transparency.mjs")).args([&shop.address(1), haproxy.version, library]);
+    command.arg(root().join("tests/tools/transparency.mjs")).args([&shop.address(1), library]);
     let mut node = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
     let mut lines = BufReader::new(node.stdout.take().context("node has no stdout")?).lines();
     let objects = lines.next_line().await?.context("the backends did not start")?;
@@ -75,23 +73,19 @@ async fn traffic_is_unchanged(haproxy: HaproxyBuild) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
-async fn only_an_upgraded_installation_keeps_old_ciphers_and_warns() -> Result<()> {
+async fn old_ciphers_work_only_while_their_setting_is_on() -> Result<()> {
     let shop = Shop::open().await?;
-    let haproxy = builds(&["3.4"]).remove(0);
+    let config = shop.read(CONFIG)?;
+    let haptic = Haptic::serve(&shop, &builds(&["3.4"]).remove(0)).await?;
     let old_client = shop.curl_tls("shop.localhost", "/").arguments(&OLD_CIPHER);
-    let mut haptic = Haptic::serve(&shop, &haproxy).await?;
     shop.curl_tls("shop.localhost", "/").arguments(&OLD_CIPHER[..3]).until(200).await;
     assert!(old_client.send().await.is_err());
-    haptic.stop().await;
 
-    // The state directories of earlier releases lack this file.
-    fs::remove_file(shop.state().join("first-release"))?;
-    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    shop.configure(&json!({ "legacy_tls_ciphers": true }))?;
     old_client.until(200).await;
-    haptic.wait_for_message(0, &["forward secrecy", "legacy_tls_ciphers"]).await;
 
     let plan = haptic.wait_until_deployed(None).await;
-    shop.configure(&json!({ "legacy_tls_ciphers": false }))?;
+    shop.write(CONFIG, &config)?;
     haptic.wait_until_deployed(Some(&plan)).await;
     assert!(old_client.send().await.is_err());
     Ok(())
@@ -113,7 +107,7 @@ async fn a_gateway_can_require_tls_1_3() -> Result<()> {
     };
     let gateways = [gateway("new", 8091, "TLSv1.3"), gateway("old", 8092, "TLSv1.2"), gateway("wrong", 8093, "1.3")];
     shop.apply("gateways", &gateways)?;
-    let haptic = Haptic::serve(&shop, &builds(&["3.0"]).remove(0)).await?;
+    let haptic = Haptic::serve(&shop, &builds(&["3.2"]).remove(0)).await?;
     let connect = |port: u16, version| {
         let curl = Curl::new((shop.http().ip(), port).into(), "https://shop.localhost/");
         curl.arguments(&["--insecure", "--tls-max", version])

@@ -30,7 +30,7 @@ pub(crate) async fn take_first_steps(haptic: &Path) -> Result<()> {
     write_a_plugin(&user)
 }
 
-/// Runs the quick start on a release archive. HAProxy is where Debian 13 has it: in an `sbin` that is not in `PATH`.
+/// Runs the quick start on a release archive. HAProxy is where Debian's packages put it: in an `sbin` that is not in `PATH`.
 pub(crate) fn follow_the_quick_start(archive: &Path) -> Result<()> {
     // The guide uses fixed ports and promises to need no root, so it gets its own network and an ordinary user.
     const ISOLATE: &str = r#"ip link set lo up && exec unshare --map-user=1000 --map-group=1000 bash "$@""#;
@@ -38,7 +38,7 @@ pub(crate) fn follow_the_quick_start(archive: &Path) -> Result<()> {
     let home = home.path();
     symlink(archive, home.join(archive.file_name().context("the archive has no name")?))?;
     fs::create_dir(home.join("sbin"))?;
-    symlink(&builds(&["3.0"])[0].path, home.join("sbin/haproxy"))?;
+    symlink(&builds(&["3.2"])[0].path, home.join("sbin/haproxy"))?;
     let mut shell = Command::new("unshare");
     shell.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", ISOLATE, "sh"]);
     let followed = Guide::read(&repository().join("docs/start/quickstart.md"))?.run_in(shell, |shell| {

@@ -158,7 +158,7 @@ async fn backend_protocols(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(backend_protocols:
     #[ignore = "make test-proxy, long"]
-    reaches_each_backend_protocol_on_3_0 = "3.0",
+    reaches_each_backend_protocol_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     reaches_each_backend_protocol_on_3_4 = "3.4",
 );
@@ -211,7 +211,7 @@ async fn passthrough(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(passthrough:
     #[ignore = "make test-proxy, long"]
-    passes_tls_through_by_sni_on_3_0 = "3.0",
+    passes_tls_through_by_sni_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     passes_tls_through_by_sni_on_3_4 = "3.4",
 );
@@ -238,7 +238,7 @@ async fn http3(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(http3:
     #[ignore = "make test-proxy, long"]
-    serves_http3_on_3_0 = "3.0",
+    serves_http3_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     serves_http3_on_3_4 = "3.4",
 );

@@ -153,7 +153,7 @@ async fn standalone_variables(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(standalone_variables:
     #[ignore = "make test-proxy, long"]
-    standalone_sets_the_variables_on_3_0 = "3.0",
+    standalone_sets_the_variables_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     standalone_sets_the_variables_on_3_4 = "3.4",
 );

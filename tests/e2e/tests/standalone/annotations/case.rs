@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fs, path::PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -41,6 +41,7 @@ pub(super) struct Case {
     pub(super) objects: Vec<Value>,
     pub(super) settings: Map<String, Value>,
     pub(super) config: Map<String, Value>,
+    pub(super) edited_library: Option<LibraryEdit>,
     pub(super) without: Vec<String>,
     alone: bool,
     pub(super) once: bool,
@@ -52,11 +53,6 @@ pub(super) struct Case {
     pub(super) converted: bool,
     /// A part of the converter's note that explains why a response differs.
     pub(super) conversion_note: Option<String>,
-    /// Why the first edition of the libraries serves such a request.
-    pub(super) first_edition_differs: Option<String>,
-    /// Whether it needs a feature that the older editions lack.
-    #[serde(default)]
-    pub(super) current_edition_only: bool,
     pub(super) findings: Vec<String>,
     pub(super) forbidden_findings: Vec<String>,
     pub(super) access_log: Option<Value>,
@@ -86,6 +82,15 @@ pub(super) struct Ingress {
 pub(super) enum IngressPath {
     Plain(String),
     Detailed { path: String, path_type: Option<String>, service: Option<String> },
+}
+
+/// Text to append to a snippet in an export of a bundled library.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct LibraryEdit {
+    pub(super) name: String,
+    pub(super) snippet: String,
+    pub(super) append: String,
 }
 
 /// The headers that must be the same with nginx and haptic.
@@ -244,7 +249,8 @@ impl Source {
     /// Returns a text that is equal for cases that can share a haptic process.
     pub(super) fn group(&self) -> String {
         let case = &self.case;
-        let shared = json!([case.settings, case.config, case.without, case.alone.then_some(&self.label)]);
+        let shared =
+            json!([case.settings, case.config, case.edited_library, case.without, case.alone.then_some(&self.label)]);
         self.placeholders(Placeholders::default()).expand(&shared.to_string())
     }
 
@@ -269,14 +275,7 @@ impl Source {
 
 impl Case {
     pub(super) fn has_default_configuration(&self) -> bool {
-        self.settings.is_empty() && self.config.is_empty() && !self.alone
-    }
-
-    /// Returns whether the case can run with a release's libraries: it needs no newer feature and no private snippet.
-    pub(super) fn suits_a_release(&self) -> bool {
-        let mut snippets =
-            self.config.get("templateSnippets").and_then(Value::as_object).into_iter().flat_map(Map::keys);
-        !self.current_edition_only && !snippets.any(|name| name.starts_with('_') || name.starts_with("annotation-"))
+        self.settings.is_empty() && self.config.is_empty() && self.edited_library.is_none() && !self.alone
     }
 
     /// Returns whether a request uses the result of an earlier one.

@@ -34,8 +34,6 @@ const BACKEND_HEADERS: [&str; 3] = ["X-Hidden: 1", "Location: /inner/a", "Set-Co
 
 on_haproxy!(pairs_pass:
     #[ignore = "make test-proxy, long"]
-    pairs_pass_on_3_0 = "3.0",
-    #[ignore = "make test-proxy, long"]
     pairs_pass_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     pairs_pass_on_3_4 = "3.4",
@@ -45,29 +43,25 @@ on_haproxy!(pairs_pass:
 #[test]
 #[ignore = "make test-proxy"]
 fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<()> {
-    let senders =
-        [("charts/libraries", "haptic-pages.lua"), ("host/controller/editions/libraries/v1", "route-pages.lua")];
-    for (directory, sender) in senders {
-        let libraries = libraries_in(&repository_path(directory))?;
-        let entries = |field: &'static str| {
-            let all = libraries.iter().filter_map(move |library| library["spec"][field].as_object()).flatten();
-            all.map(|(name, entry)| (name.as_str(), entry["template"].as_str().unwrap_or_default()))
-        };
-        let mut callers = Vec::new();
-        for (name, script) in entries("files") {
-            let loader = format!("lua-load general/{name}");
-            let is_shared = entries("templateSnippets").any(|(_, snippet)| snippet.contains(&loader));
-            let starts = ["\"http-after-res\"", "register_fetches", "register_converters"];
-            assert!(!is_shared || starts.iter().all(|start| !script.contains(start)), "load {name} per thread");
-            // A filter has a context of its own.
-            let actions = script.split_once("filter.FLT_CFG_FL_HTX").map_or(script, |(before, _)| before);
-            let code = actions.lines().filter(|line| !line.trim_start().starts_with("--"));
-            if code.flat_map(|line| line.split(":done(").skip(1)).any(|arguments| !arguments.starts_with(')')) {
-                callers.push((name, is_shared));
-            }
+    let libraries = libraries_in(&repository_path("charts/libraries"))?;
+    let entries = |field: &'static str| {
+        let all = libraries.iter().filter_map(move |library| library["spec"][field].as_object()).flatten();
+        all.map(|(name, entry)| (name.as_str(), entry["template"].as_str().unwrap_or_default()))
+    };
+    let mut callers = Vec::new();
+    for (name, script) in entries("files") {
+        let loader = format!("lua-load general/{name}");
+        let is_shared = entries("templateSnippets").any(|(_, snippet)| snippet.contains(&loader));
+        let starts = ["\"http-after-res\"", "register_fetches", "register_converters"];
+        assert!(!is_shared || starts.iter().all(|start| !script.contains(start)), "load {name} per thread");
+        // A filter has a context of its own.
+        let actions = script.split_once("filter.FLT_CFG_FL_HTX").map_or(script, |(before, _)| before);
+        let code = actions.lines().filter(|line| !line.trim_start().starts_with("--"));
+        if code.flat_map(|line| line.split(":done(").skip(1)).any(|arguments| !arguments.starts_with(')')) {
+            callers.push((name, is_shared));
         }
-        assert_eq!(callers, [(sender, true)], "{directory}");
     }
+    assert_eq!(callers, [("haptic-pages.lua", true)]);
     Ok(())
 }
 

@@ -103,9 +103,6 @@ async fn try_group(
     failures: &mut Vec<String>,
 ) -> Result<()> {
     let (stage, mut cases) = prepare(haproxy, sources, keys, variants).await?;
-    if let Some(release) = super::release() {
-        stage.use_release(&release)?;
-    }
     let is_converted = cases[0].case.converted;
     if is_converted {
         convert(&stage, &mut cases).await?;

@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use super::{
-    case::{Case, Placeholders, Source, merge, text},
+    case::{Case, Placeholders, Source, merge},
     client::{Proxy, Request},
     gateways,
     mock::Mocks,
@@ -71,8 +71,6 @@ const NGINX_WITH_PROXY_PROTOCOL: u8 = 65;
 /// The HTTP and HTTPS ports of the Ingresses while Gateways have the usual ones.
 pub(super) const MOVED_PORTS: (u16, u16) = (8180, 8543);
 const BACKEND_NAME: &str = "backend.test";
-/// The guard that haptic adds to a copy of `routing` without this snippet.
-const GUARD_SNIPPET: &str = "routed/99-may-forward";
 
 // === impl Stage ===
 
@@ -148,6 +146,10 @@ impl Stage {
         merge(&mut config["spec"]["extraContext"], &case.settings);
         merge(&mut config["spec"], &case.config);
         shop.write(CONFIG, &config.to_string())?;
+        if let Some(edit) = &case.edited_library {
+            shop.append_to_snippet(&edit.name, &edit.snippet, &edit.append)?;
+        }
+
         let plugin = |name: &String| {
             json!({
                 "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin",
@@ -174,30 +176,6 @@ impl Stage {
     pub(super) fn add_hook_rules(&self) -> Result<()> {
         let mut config: Value = serde_norway::from_str(&self.shop.read(CONFIG)?)?;
         merge(&mut config["spec"], &serde_norway::from_str(&fixture("hook-rules.yaml")?)?);
-        self.shop.write(CONFIG, &config.to_string())
-    }
-
-    /// Replaces the configuration's libraries with those of a release in `tests/cases/compatibility`.
-    pub(super) fn use_release(&self, release: &str) -> Result<()> {
-        let mut config: Value = serde_norway::from_str(&self.shop.read(CONFIG)?)?;
-        let references = config["spec"]["libraryRefs"].as_array().into_iter().flatten();
-        let mut names: Vec<_> = references.map(|reference| text(&reference["name"])).collect();
-        if let Some(position) = names.iter().position(|name| name == "gateway") {
-            names.insert(position, "gateway-routes".to_owned());
-            names.insert(position, "gateway-listeners".to_owned());
-        }
-        for name in &names {
-            let path = haptic_test_support::releases::fixture(release, "libraries").join(format!("{name}.yaml"));
-            let manifest = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
-            let mut library: Value = serde_norway::from_str(&manifest)?;
-            // haptic updates an unedited copy, so each gets an empty snippet.
-            let snippets = &mut library["spec"]["templateSnippets"];
-            let lacks_guard = name == "routing" && snippets[GUARD_SNIPPET].is_null();
-            let added = if lacks_guard { GUARD_SNIPPET.to_owned() } else { format!("_pinned-{name}") };
-            snippets[added] = json!({ "template": "{# Empty. #}" });
-            self.shop.write(&format!("common/libraries/{name}.yaml"), &library.to_string())?;
-        }
-        config["spec"]["libraryRefs"] = names.iter().map(|name| json!({ "name": name })).collect();
         self.shop.write(CONFIG, &config.to_string())
     }
 

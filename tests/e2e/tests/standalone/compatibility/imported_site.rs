@@ -5,7 +5,7 @@ use std::{fs, net::SocketAddr};
 use anyhow::{Context as _, Result};
 use haptic_e2e::{Echo, Network, eventually, get};
 
-use super::{FIFTH_RELEASE, fixture};
+use super::{FIFTH_RELEASE, SIXTH_RELEASE, fixture};
 use crate::product::{
     read,
     workspace::{MANIFESTS, Workspace, files},
@@ -17,9 +17,19 @@ const RECORDED_NETWORK: &str = "127.63.0.";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy, core"]
 async fn site_that_the_fifth_release_has_imported_keeps_its_files_and_follows_its_service() -> Result<()> {
+    run_imported_site(FIFTH_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn site_that_the_sixth_release_has_imported_keeps_its_files_and_follows_its_service() -> Result<()> {
+    run_imported_site(SIXTH_RELEASE).await
+}
+
+async fn run_imported_site(release: &str) -> Result<()> {
     let network = Network::claim()?;
     let mut workspace = Workspace::new()?;
-    let site = fixture(FIFTH_RELEASE, "imported-site");
+    let site = fixture(release, "imported-site");
     let relocated = |name| anyhow::Ok(read(&site.join(name))?.replace(RECORDED_NETWORK, &network.prefix()));
     for file in files(&site)? {
         let target = workspace.path(&format!("{MANIFESTS}/{}", file.display()));

@@ -6,15 +6,21 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::{FIFTH_RELEASE, fixture};
+use super::{FIFTH_RELEASE, SIXTH_RELEASE, fixture};
 use crate::product::{read, templates::manifest, workspace::Workspace};
 
-fn with_recorded_manifests() -> Result<Workspace> {
+/// The releases that have a route list.
+const RELEASES: [&str; 2] = [FIFTH_RELEASE, SIXTH_RELEASE];
+
+fn with_recorded_manifests(release: &str) -> Result<Workspace> {
     let workspace = Workspace::new()?;
     for name in ["config.yaml", "policies.yaml", "shop.yaml"] {
-        workspace.write_manifest(name, &read(&fixture(FIFTH_RELEASE, "manifests").join(name))?)?;
+        workspace.write_manifest(name, &read(&fixture(release, "manifests").join(name))?)?;
     }
-    fs::copy(fixture(FIFTH_RELEASE, "request-plugin.wasm"), workspace.path("request-plugin.wasm"))?;
+    for name in ["base.yaml", "ingress.yaml"] {
+        workspace.write_manifest(name, &read(&fixture(release, "libraries").join(name))?)?;
+    }
+    fs::copy(fixture(release, "request-plugin.wasm"), workspace.path("request-plugin.wasm"))?;
     Ok(workspace)
 }
 
@@ -33,23 +39,31 @@ fn has_fields(current: &Value, recorded: &Value) -> bool {
 
 #[test]
 #[ignore = "make test-proxy, core"]
-fn route_list_keeps_the_fields_of_the_fifth_release() -> Result<()> {
+fn route_list_keeps_the_released_fields() -> Result<()> {
+    RELEASES.into_iter().try_for_each(compare_route_list)
+}
+
+fn compare_route_list(release: &str) -> Result<()> {
     let parse = |text: &str| text.lines().map(serde_json::from_str::<Value>).collect::<Result<Value, _>>();
-    let (_, current) = with_recorded_manifests()?.run(&["render", "--routes"])?;
-    let recorded = read(&fixture(FIFTH_RELEASE, "routes.v1.jsonl"))?;
+    let (_, current) = with_recorded_manifests(release)?.run(&["render", "--routes"])?;
+    let recorded = read(&fixture(release, "routes.v1.jsonl"))?;
     assert!(has_fields(&parse(&current)?, &parse(&recorded)?), "{current}\nlacks a part of\n{recorded}");
     Ok(())
 }
 
 #[test]
 #[ignore = "make test-proxy, core"]
-fn route_validator_of_the_fifth_release_rejects_only_routes_without_a_login() -> Result<()> {
-    let workspace = with_recorded_manifests()?;
-    let path = fixture(FIFTH_RELEASE, "route-validator.wasm");
+fn released_route_validators_reject_only_routes_without_a_login() -> Result<()> {
+    RELEASES.into_iter().try_for_each(run_route_validator)
+}
+
+fn run_route_validator(release: &str) -> Result<()> {
+    let workspace = with_recorded_manifests(release)?;
+    let path = fixture(release, "route-validator.wasm");
     let digest = hex::encode(Sha256::digest(fs::read(&path)?));
     let plugin = json!({ "module": { "file": { "path": path } }, "sha256": digest, "limits": { "timeout": "5s" } });
     workspace.write_manifest("validator.json", &manifest("HAProxyPlugin", "require-login", plugin))?;
-    let mut config: Value = serde_norway::from_str(&read(&fixture(FIFTH_RELEASE, "manifests/config.yaml"))?)?;
+    let mut config: Value = serde_norway::from_str(&read(&fixture(release, "manifests/config.yaml"))?)?;
     config["spec"]["plugins"]
         .as_array_mut()
         .context("the plugins are missing")?

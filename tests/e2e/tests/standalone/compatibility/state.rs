@@ -13,9 +13,11 @@ use haptic_e2e::{Curl, Echo, Load, Network, Target, eventually, get, within};
 use haptic_test_support::scratch_path;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
+use tokio::process::Child;
 
 use super::{
-    FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, checks, fixture, is_since, store,
+    FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, checks, fixture,
+    is_since, store,
 };
 use crate::{
     example::ADMIN,
@@ -26,6 +28,13 @@ use crate::{
 };
 
 const HOST: &str = "shop.localhost";
+
+/// The servers on the fixture's addresses. Only one test can have them at a time.
+struct Servers {
+    _backends: Vec<Echo>,
+    _store: Option<Child>,
+    _claim: TcpListener,
+}
 
 /// Returns one of the fixture's addresses. They are fixed, because the agent's record has the digest of haproxy.cfg.
 fn address(last: u8, port: u16) -> SocketAddr {
@@ -93,6 +102,42 @@ async fn last_good_manifests_of_the_fifth_release_replace_a_broken_file() -> Res
     replace_a_broken_file(FIFTH_RELEASE).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn state_sessions_and_request_plugin_of_the_sixth_release_work_before_and_after_a_change() -> Result<()> {
+    serve_until_replaced(SIXTH_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn last_good_manifests_of_the_sixth_release_replace_a_broken_file() -> Result<()> {
+    replace_a_broken_file(SIXTH_RELEASE).await
+}
+
+/// The stored configuration has that release's library objects, and the manifests have none.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn retained_configuration_of_the_sixth_release_replaces_a_broken_one() -> Result<()> {
+    let _servers = start_servers(SIXTH_RELEASE).await?;
+    let mut workspace = restore_state(SIXTH_RELEASE)?;
+    write_changed_objects(&workspace, SIXTH_RELEASE)?;
+    let mut config: Value = serde_norway::from_str(&read(&fixture(SIXTH_RELEASE, "manifests/config.yaml"))?)?;
+    config["spec"]["templateSnippets"]["frontend/40-errors"]["template"] = "{{ typo".into();
+    workspace.write_manifest("config.yaml", &config.to_string())?;
+    workspace.spawn(&["run", "--standalone", &workspace.path(MANIFESTS), "--state", &workspace.path("state")])?;
+
+    // Only a new render has this endpoint.
+    wait_for_new_endpoint().await;
+    check_protection(SIXTH_RELEASE).await?;
+
+    let is_rejected = async || {
+        let status = fs::read_to_string(workspace.path("state/status/config.yaml")).ok()?;
+        (serde_norway::from_str::<Value>(&status).ok()?["accepted"]["status"] == "False").then_some(())
+    };
+    eventually("the rejection of the live configuration", is_rejected).await;
+    Ok(())
+}
+
 async fn replace_a_broken_file(release: &str) -> Result<()> {
     let network = Network::claim()?;
     let mut workspace = Workspace::new()?;
@@ -137,28 +182,62 @@ async fn check_protection(release: &str) -> Result<()> {
     Ok(())
 }
 
-async fn serve_until_replaced(release: &str) -> Result<()> {
-    let fixture = |name| fixture(release, name);
-    let claim = async || TcpListener::bind(address(254, 7007)).ok();
-    let _claim = within(Duration::from_mins(3), "another run of this test to finish", claim).await;
+async fn start_servers(release: &str) -> Result<Servers> {
+    let bind = async || TcpListener::bind(address(254, 7007)).ok();
+    let (claim, _) = within(Duration::from_mins(5), "another run of this test to finish", bind).await;
+
     let mut backends = Vec::new();
     for (name, last) in [("web", 11), ("api", 21), ("new-api", 22), ("broken-provider", 31)] {
         backends.push(Echo::start(name, address(last, 9000)).await?);
     }
+
+    let store = if is_since(release, FOURTH_RELEASE) {
+        Some(store::restore(&fixture(release, "store.txt"), address(41, 6379)).await?)
+    } else {
+        None
+    };
+    Ok(Servers { _backends: backends, _store: store, _claim: claim })
+}
+
+/// Returns a workspace with the release's state directory, and without manifests.
+fn restore_state(release: &str) -> Result<Workspace> {
     let mut workspace = Workspace::new()?;
-    let mut stores = Vec::new();
     if is_since(release, FOURTH_RELEASE) {
-        stores.push(store::restore(&fixture("store.txt"), address(41, 6379)).await?);
         workspace.set_variable("HAPTIC_RATE_LIMIT_STORE", format!("redis://{}", address(41, 6379)));
     }
-    let stored = fixture("state");
-    let state = workspace.path("state");
+
+    let stored = fixture(release, "state");
     for file in files(&stored)? {
-        let target = Path::new(&state).join(&file);
+        let target = Path::new(&workspace.path("state")).join(&file);
         fs::create_dir_all(target.parent().context("the file has no directory")?)?;
         fs::copy(stored.join(&file), target).with_context(|| format!("copy {}", file.display()))?;
     }
     link_plugin_cache(&workspace)?;
+    Ok(workspace)
+}
+
+/// Writes the release's manifests without its configuration, and with another endpoint for the Service `api`.
+fn write_changed_objects(workspace: &Workspace, release: &str) -> Result<()> {
+    let shop = read(&fixture(release, "manifests/shop.yaml"))?;
+    workspace.write_manifest("shop.yaml", &shop.replace("127.63.0.21", "127.63.0.22"))?;
+    if is_since(release, THIRD_RELEASE) {
+        fs::copy(fixture(release, "request-plugin.wasm"), workspace.path("request-plugin.wasm"))?;
+        workspace.write_manifest("policies.yaml", &read(&fixture(release, "manifests/policies.yaml"))?)?;
+    }
+    Ok(())
+}
+
+async fn wait_for_new_endpoint() {
+    // The first render may wait for the compiler of the plugins.
+    let is_new = async || served_by("/api").await.filter(|name| name == "new-api");
+    within(Duration::from_mins(2), "traffic on the new endpoint", is_new).await;
+}
+
+async fn serve_until_replaced(release: &str) -> Result<()> {
+    let _servers = start_servers(release).await?;
+    let mut workspace = restore_state(release)?;
+    let stored = fixture(release, "state");
+    let state = workspace.path("state");
     let record = read(&stored.join("agent/agent.json"))?;
     let record: Value = serde_json::from_str(record.lines().last().context("the record is empty")?)?;
     let socket = workspace.path("state/run/agent.sock");
@@ -186,16 +265,9 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     for library in ["base.yaml", "ingress.yaml"] {
         workspace.write_manifest(library, &read(&root().join("charts/libraries").join(library))?)?;
     }
-    workspace
-        .write_manifest("shop.yaml", &read(&fixture("manifests/shop.yaml"))?.replace("127.63.0.21", "127.63.0.22"))?;
-    if is_since(release, THIRD_RELEASE) {
-        fs::copy(fixture("request-plugin.wasm"), workspace.path("request-plugin.wasm"))?;
-        workspace.write_manifest("policies.yaml", &read(&fixture("manifests/policies.yaml"))?)?;
-    }
-    workspace.write_manifest("config.yaml", &read(&fixture("manifests/config.yaml"))?)?;
-    // The first render may wait for the compiler of the plugins.
-    let is_new = async || served_by("/api").await.filter(|name| name == "new-api");
-    within(Duration::from_mins(2), "traffic on the new endpoint", is_new).await;
+    write_changed_objects(&workspace, release)?;
+    workspace.write_manifest("config.yaml", &read(&fixture(release, "manifests/config.yaml"))?)?;
+    wait_for_new_endpoint().await;
     check_protection(release).await?;
     load.wait_for_requests(100).await;
     load.finish().await.assert_clean();

@@ -41,7 +41,7 @@ async fn access_annotation_closes_a_route(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(access_annotation_closes_a_route:
     #[ignore = "make test-proxy, long"]
-    access_annotation_closes_a_route_on_3_0 = "3.0",
+    access_annotation_closes_a_route_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     access_annotation_closes_a_route_on_3_4 = "3.4",
 );
@@ -66,7 +66,7 @@ async fn default_access_rules_apply_to_routes(haproxy: HaproxyBuild) -> Result<(
 
 on_haproxy!(default_access_rules_apply_to_routes:
     #[ignore = "make test-proxy, long"]
-    default_access_rules_apply_to_routes_on_3_0 = "3.0",
+    default_access_rules_apply_to_routes_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     default_access_rules_apply_to_routes_on_3_4 = "3.4",
 );

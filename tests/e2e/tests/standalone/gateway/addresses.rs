@@ -2,13 +2,9 @@
 
 mod rewrites;
 
-use std::{
-    fs,
-    net::{SocketAddr, UdpSocket},
-    process::Command,
-};
+use std::{fs, net::SocketAddr, process::Command};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use haptic_e2e::{
     Certificate, HaproxyBuild, Haptic, Load, Shop, Target, builds, eventually, ingress, on_haproxy, service,
     tls::{self, Sni},
@@ -147,7 +143,7 @@ async fn hosts_move(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(hosts_move:
     #[ignore = "make test-proxy, long"]
-    hosts_move_on_3_0 = "3.0",
+    hosts_move_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     hosts_move_on_3_4 = "3.4",
 );
@@ -273,7 +269,7 @@ async fn untrusted_tenants_keep_their_hosts_across_both_kinds(haproxy: HaproxyBu
 
 on_haproxy!(untrusted_tenants_keep_their_hosts_across_both_kinds:
     #[ignore = "make test-proxy, long"]
-    untrusted_tenants_keep_their_hosts_on_3_0 = "3.0",
+    untrusted_tenants_keep_their_hosts_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     untrusted_tenants_keep_their_hosts_on_3_4 = "3.4",
 );
@@ -349,27 +345,17 @@ async fn newer_ingresses_leave_policies_and_routes(haproxy: HaproxyBuild) -> Res
 
 on_haproxy!(newer_ingresses_leave_policies_and_routes:
     #[ignore = "make test-proxy, long"]
-    newer_ingresses_leave_policies_and_routes_on_3_0 = "3.0",
+    newer_ingresses_leave_policies_and_routes_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     newer_ingresses_leave_policies_and_routes_on_3_4 = "3.4",
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
-async fn defaults_and_overrides_give_no_request_to_the_ingresses() -> Result<()> {
+async fn defaults_give_no_request_to_the_ingresses() -> Result<()> {
     let defaults = json!({ "haptic.rs/deny-list": "192.0.2.1" });
     let (shop, _) = open_shared(&json!({ "default_annotations": defaults, "http3": { "enabled": true } })).await?;
     shop.add_libraries(&["annotations"])?;
-    let without_http3 = r#"  templateSnippets:
-    gateway-http-frontend:
-      template: |
-        {% from "routing-listeners" import with_listeners %}
-        frontend gateway from haptic
-          {{ render_each("gateway-http-binds", ports) }}
-          {{ with_listeners(hook("frontend")) }}
-          default_backend haptic-invalid
-"#;
-    shop.edit(CONFIG, "  templateSnippets:\n", without_http3)?;
     let objects = [
         gateway("own", json!([listener("https", "HTTPS", PORT + 1, None, &["wide"])])),
         shared_route("named", &["plain.test", "guarded.test"]),
@@ -382,7 +368,6 @@ async fn defaults_and_overrides_give_no_request_to_the_ingresses() -> Result<()>
     assert_eq!(result(&shop, "guarded.test", "/").await?, "403");
     let own = address(&shop, PORT + 1);
     assert_eq!(tls::get(own, Sni::Name("shop.localhost"), "shop.localhost").await?.0.status, 404);
-    UdpSocket::bind(own).context("a frontend without the rules for QUIC has no such socket")?;
     Ok(())
 }
 
@@ -444,7 +429,7 @@ async fn half_moved_hosts_keep_their_protection(haproxy: HaproxyBuild) -> Result
 
 on_haproxy!(half_moved_hosts_keep_their_protection:
     #[ignore = "make test-proxy, long"]
-    half_moved_hosts_keep_their_protection_on_3_0 = "3.0",
+    half_moved_hosts_keep_their_protection_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     half_moved_hosts_keep_their_protection_on_3_4 = "3.4",
 );

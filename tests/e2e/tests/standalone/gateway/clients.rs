@@ -235,7 +235,7 @@ async fn backends_get_the_verified_identity(scene: &Scene) -> Result<()> {
 
 on_haproxy!(validates_clients:
     #[ignore = "make test-proxy, long"]
-    validates_clients_on_3_0 = "3.0",
+    validates_clients_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     validates_clients_on_3_4 = "3.4",
 );

@@ -144,24 +144,27 @@ async fn mirrors_whole_requests(shop: &Shop) -> Result<()> {
 
 on_haproxy!(filters:
     #[ignore = "make test-proxy, long"]
-    applies_filters_on_3_0 = "3.0",
+    applies_filters_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     applies_filters_on_3_4 = "3.4",
 );
 
-/// The layer is not tied to Gateways: a value in the maps of `base` can have weights and filters too.
+/// The layer is not tied to Gateways: a declared route without a listener can have tests and filters too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn routes_of_the_ingress_ports_can_have_filters() -> Result<()> {
     let shop = open(http_listener()).await?;
     let snippet = r#"  templateSnippets:
     units/70-shared:
+      template: '{{ render_each("shared-route", resources.services.list()) }}'
+    shared-route:
       template: |
-        {% from "routing-macros" import route_target, route_value %}
-        {% set out = namespace() %}
-        {{ route_target(out, "shop_web_web_http", "mine", {"request_headers": {"remove": [], "add": [["x-note", "shared"]]}}) }}
-        {{ route_value(out, [[1, out.target]], tests=[["method", "", "equals", "GET"]]) }}
-        {{ map_entry("host-default.map", key="shared.test", value=out.value, backends=["shop_web_web_http"]) }}
+        {% from "route-declarations" import declare_route %}
+        {% if item.metadata.name == "web" %}
+        {% set target = {"backend": "shop_web_web_http", "filters": {"request_add": [["x-note", "shared"]]}} %}
+        {% set match = {"path": "/", "tests": [["method", "", "equals", "GET"]]} %}
+        {{ declare_route({"name": "shop/shared", "hosts": ["shared.test"], "match": match, "targets": [target]}) }}
+        {% endif %}
 "#;
     shop.edit(CONFIG, "  templateSnippets:\n", snippet)?;
     let _haptic = Haptic::serve(&shop, &haptic_e2e::builds(&["3.4"])[0]).await?;

@@ -222,7 +222,7 @@ impl Match {
 
 on_haproxy!(agrees_with_the_specification:
     #[ignore = "make test-proxy, long"]
-    matches_as_specified_on_3_0 = "3.0",
+    matches_as_specified_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     matches_as_specified_on_3_4 = "3.4",
 );

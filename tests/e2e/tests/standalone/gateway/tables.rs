@@ -152,7 +152,7 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
 
 on_haproxy!(large_routes_fit_and_change_without_a_reload:
     #[ignore = "make test-proxy, long"]
-    large_routes_fit_and_change_without_a_reload_on_3_0 = "3.0",
+    large_routes_fit_and_change_without_a_reload_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     large_routes_fit_and_change_without_a_reload_on_3_4 = "3.4",
 );

@@ -47,7 +47,7 @@ async fn timing(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(timing:
     #[ignore = "make test-proxy, long"]
-    meets_deadlines_and_retries_on_3_0 = "3.0",
+    meets_deadlines_and_retries_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     meets_deadlines_and_retries_on_3_4 = "3.4",
 );

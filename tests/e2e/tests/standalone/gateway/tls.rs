@@ -91,7 +91,7 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(listeners_share_a_port:
     #[ignore = "make test-proxy, long"]
-    shares_a_port_on_3_0 = "3.0",
+    shares_a_port_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     shares_a_port_on_3_4 = "3.4",
 );
@@ -145,7 +145,7 @@ pub(super) async fn s_client(shop: &Shop, directory: &Path, port: u16, arguments
 
 on_haproxy!(sessions_do_not_bypass_mtls:
     #[ignore = "make test-proxy, long"]
-    isolates_sessions_on_3_0 = "3.0",
+    isolates_sessions_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     isolates_sessions_on_3_4 = "3.4",
 );
@@ -194,7 +194,7 @@ async fn listeners_serve_http3(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(listeners_serve_http3:
     #[ignore = "make test-proxy, long"]
-    serves_http3_on_3_0 = "3.0",
+    serves_http3_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     serves_http3_on_3_4 = "3.4",
 );

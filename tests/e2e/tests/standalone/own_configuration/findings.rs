@@ -72,7 +72,7 @@ fn a_line_in_a_hook_gets_at_most_one_warning() -> Result<()> {
     ] {
         let libraries = bundled(&["base", "ssl", "annotations"]);
         let spec = json!({ "libraryRefs": libraries, "templateSnippets": { snippet: { "template": text } } });
-        for haproxy in builds(&["3.0", "3.4"]) {
+        for haproxy in builds(&["3.2", "3.4"]) {
             let (code, findings) = validate(&haproxy, &spec)?;
             assert_eq!((code, findings.len()), (0, warned_line.iter().count()), "{snippet}: {findings:#?}");
             assert!(

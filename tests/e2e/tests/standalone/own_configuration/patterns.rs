@@ -69,7 +69,7 @@ async fn http_patterns(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(http_patterns:
     #[ignore = "make test-proxy"] http_patterns_on_3_4 = "3.4",
-    #[ignore = "make test-proxy"] http_patterns_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] http_patterns_on_3_2 = "3.2",
 );
 
 async fn block_list(haproxy: HaproxyBuild) -> Result<()> {
@@ -84,7 +84,7 @@ async fn block_list(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(block_list:
     #[ignore = "make test-proxy"] block_list_on_3_4 = "3.4",
-    #[ignore = "make test-proxy"] block_list_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] block_list_on_3_2 = "3.2",
 );
 
 async fn peers(haproxy: HaproxyBuild) -> Result<()> {
@@ -109,7 +109,7 @@ async fn peers(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(peers:
     #[ignore = "make test-proxy"] peers_on_3_4 = "3.4",
-    #[ignore = "make test-proxy"] peers_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] peers_on_3_2 = "3.2",
 );
 
 async fn syslog(haproxy: HaproxyBuild) -> Result<()> {
@@ -143,23 +143,31 @@ async fn syslog(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(syslog:
     #[ignore = "make test-proxy"] syslog_on_3_4 = "3.4",
-    #[ignore = "make test-proxy"] syslog_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] syslog_on_3_2 = "3.2",
 );
 
 async fn own_main_template(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    shop.apply("closed", &[ingress("closed", "closed.test", "/", &[("haptic.rs/allow-list", "192.0.2.0/24")], "web")])?;
-    let haptic = serve_with(&shop, &haproxy, &[example(PAGE, "Add Ingresses")?]).await?;
-    for (host, status) in [(HOST, 200), ("closed.test", 403), ("unknown.test", 404)] {
+    let routes = [
+        ingress("closed", "closed.test", "/", &[("haptic.rs/allow-list", "192.0.2.0/24")], "web"),
+        ingress("proxied", "proxied.test", "/", &[("haptic.rs/trusted-proxies", "192.0.2.0/24")], "web"),
+    ];
+    shop.apply("routes", &routes)?;
+    let haptic = serve_with(&shop, &haproxy, &[example(PAGE, "Add Ingresses")?, example(PATTERNS, "A cache")?]).await?;
+
+    for (host, status) in [(HOST, 200), ("proxied.test", 200), ("closed.test", 403), ("unknown.test", 404)] {
         assert_eq!(get(shop.http(), host, "/").await?.status, status, "{host}");
     }
     assert!(haptic.config()?.contains("request-engine.lua"));
+
+    assert_eq!(get(shop.http(), HOST, "/static/a").await?.status, 200);
+    assert!(get(shop.http(), HOST, "/static/a").await?.header("age").is_some());
     Ok(())
 }
 
 on_haproxy!(own_main_template:
-    #[ignore = "make test-proxy"] own_main_template_on_3_4 = "3.4",
-    #[ignore = "make test-proxy"] own_main_template_on_3_0 = "3.0",
+    #[ignore = "make test"] own_main_template_on_3_4 = "3.4",
+    #[ignore = "make test-proxy"] own_main_template_on_3_2 = "3.2",
 );
 
 fn start_store(shop: &Shop, last: u8, arguments: &[&str]) -> Result<Child> {
@@ -202,12 +210,6 @@ async fn failover(haproxy: HaproxyBuild) -> Result<()> {
     write_service(&shop, "valkey", [6379, 6380], &[("valkey-0", 43), ("valkey-1", 42)])?;
     haptic.wait_until_deployed(previous.as_deref()).await;
     let is_down = |line: &str| line.starts_with("valkey,valkey-0,") && line.contains(",DOWN");
-    if haproxy.version == "3.0" {
-        eventually("the first check", async || {
-            haptic.worker("show stat").ok().filter(|statistics| statistics.lines().any(is_down))
-        })
-        .await;
-    }
     assert!(haptic.worker("show stat")?.lines().any(is_down));
     wait_for(proxy, "INCR count", ":2").await;
     for count in 3..20 {
@@ -219,5 +221,5 @@ async fn failover(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(failover:
     #[ignore = "make test-proxy"] failover_on_3_4 = "3.4",
-    #[ignore = "make test-proxy"] failover_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] failover_on_3_2 = "3.2",
 );

@@ -10,11 +10,10 @@ use fastrand::Rng;
 use futures_util::future::join_all;
 use haptic_e2e::{HaproxyBuild, is_long_run, on_haproxy};
 use parking_lot::Mutex;
-use serde_json::json;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
-    Apply, Libraries, Stage,
+    Apply, Stage,
     client::{Connection, Request, status},
     pick, seed,
     sites::{Guard, INSIDER, Kind, Site, State},
@@ -42,30 +41,15 @@ const KINDS: [Kind; 3] = [Kind::Ingress, Kind::Ingress, Kind::HttpRoute];
 const REQUEST_INTERVAL: Duration = Duration::from_millis(4);
 const SPELLINGS_PER_ROUND: usize = 60;
 
-on_haproxy!(with_first_edition:
-    #[ignore = "make test-proxy, long"]
-    first_edition_passes_no_request_on_3_0 = "3.0",
-    #[ignore = "make test-proxy"]
-    first_edition_passes_no_request_on_3_4 = "3.4",
-);
-on_haproxy!(with_current:
+on_haproxy!(guards_hold:
     #[ignore = "make test-proxy, core"]
-    no_request_without_credentials_passes_on_3_0 = "3.0",
-    #[ignore = "make test-proxy, long"]
     no_request_without_credentials_passes_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     no_request_without_credentials_passes_on_3_4 = "3.4",
 );
 
-async fn with_current(haproxy: HaproxyBuild) -> Result<()> {
-    guards_hold(&haproxy, Libraries::Current, if is_long_run() { 60 } else { 8 }).await
-}
-
-async fn with_first_edition(haproxy: HaproxyBuild) -> Result<()> {
-    guards_hold(&haproxy, Libraries::FirstEdition, if is_long_run() { 12 } else { 4 }).await
-}
-
-async fn guards_hold(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Result<()> {
+async fn guards_hold(haproxy: HaproxyBuild) -> Result<()> {
+    let rounds = if is_long_run() { 60 } else { 8 };
     let seed = seed()?;
     let mut random = Rng::with_seed(seed);
     let tally = Mutex::new(Tally::default());
@@ -73,7 +57,7 @@ async fn guards_hold(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize
     let site = |(number, (kind, path))| Site { namespace: format!("site{number}"), kind, path, state: State::Absent };
     let mut sites: Vec<_> = combinations.map(site).collect();
     let namespaces: Vec<_> = sites.iter().map(|site| site.namespace.clone()).collect();
-    let mut stage = Stage::open_with(haproxy, &namespaces, libraries, &json!({})).await?;
+    let mut stage = Stage::open(&haproxy, &namespaces).await?;
     // Each kind of route goes through all of its guards before one repeats.
     let mut decks = [Vec::new(), Vec::new()];
 

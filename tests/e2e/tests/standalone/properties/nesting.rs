@@ -12,7 +12,7 @@ use haptic_e2e::{HaproxyBuild, is_long_run, on_haproxy};
 use serde_json::json;
 
 use super::{
-    Apply, Libraries, Stage,
+    Apply, Stage,
     client::{Connection, Request, status},
     gateways::{API_KEY, AUTH_PATH, Edge, LOGINS, Login, NAMESPACES, PASSWORD, PATH, TOKEN, secrets},
     seed,
@@ -50,37 +50,25 @@ const FORGED: &str = "forged-user";
 /// Headers that differ between any two requests or routes.
 const VARYING: [&str; 3] = ["date", "x-request-id", "traceparent"];
 
-on_haproxy!(with_current:
-    #[ignore = "make test-proxy, long"]
-    inner_options_change_nothing_on_3_0 = "3.0",
+on_haproxy!(inner_options_change_nothing:
     #[ignore = "make test-proxy, long"]
     inner_options_change_nothing_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     inner_options_change_nothing_on_3_4 = "3.4",
 );
-on_haproxy!(with_first_edition:
-    #[ignore = "make test-proxy, long"]
-    first_edition_opens_nothing_on_3_0 = "3.0",
-    #[ignore = "make test-proxy"]
-    first_edition_opens_nothing_on_3_4 = "3.4",
-);
 
-async fn with_current(haproxy: HaproxyBuild) -> Result<()> {
-    let Tally { routes, served, .. } = play(&haproxy, Libraries::Current, if is_long_run() { 30 } else { 4 }).await?;
+async fn inner_options_change_nothing(haproxy: HaproxyBuild) -> Result<()> {
+    let Tally { routes, served, .. } = play(&haproxy, if is_long_run() { 30 } else { 4 }).await?;
     ensure!(served > routes / 3, "only {served} of {routes} routes were served");
     Ok(())
 }
 
-async fn with_first_edition(haproxy: HaproxyBuild) -> Result<()> {
-    play(&haproxy, Libraries::FirstEdition, if is_long_run() { 5 } else { 1 }).await.map(drop)
-}
-
-async fn play(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Result<Tally> {
+async fn play(haproxy: &HaproxyBuild, rounds: usize) -> Result<Tally> {
     let seed = seed()?;
     let mut random = Rng::with_seed(seed);
     let mut tally = Tally::default();
     let settings = json!({ "untrusted_tenants": true });
-    let mut stage = Stage::open_with(haproxy, &NAMESPACES.map(String::from), libraries, &settings).await?;
+    let mut stage = Stage::open_with(haproxy, &NAMESPACES.map(String::from), &settings).await?;
     for round in 0..rounds {
         let edges: Vec<_> =
             (0..).zip(LOGINS).map(|(number, login)| Edge::generate(number, login, &mut random)).collect();
@@ -88,7 +76,7 @@ async fn play(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Re
         let objects = edges.iter().flat_map(|edge| edge.objects(&insider)).chain(secrets()).collect();
         stage.deploy(objects, Apply::AtRuntimeIfPossible).await?;
         for edge in &edges {
-            tally.check(&stage, edge, libraries).await.with_context(|| format!("seed {seed}, round {round}"))?;
+            tally.check(&stage, edge).await.with_context(|| format!("seed {seed}, round {round}"))?;
         }
         ensure!(tally.violations.is_empty(), "seed {seed}, round {round}:\n{}", tally.violations.join("\n\n"));
     }
@@ -98,24 +86,19 @@ async fn play(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Re
 // === impl Tally ===
 
 impl Tally {
-    async fn check(&mut self, stage: &Stage, edge: &Edge, libraries: Libraries) -> Result<()> {
+    async fn check(&mut self, stage: &Stage, edge: &Edge) -> Result<()> {
         let plain = &edge.routes[0].0;
         let denial = exchange(stage, edge, plain, PATH, Client::Anonymous).await?;
         let admission = exchange(stage, edge, plain, PATH, Client::Authorized).await?;
-        // The libraries of edition v1 close what they cannot enforce.
         let is_served = admission.backend().as_deref() == Some("guarded");
-        ensure!(is_served || libraries == Libraries::FirstEdition, "{plain} is not served: {:?}", admission.response);
+        ensure!(is_served, "{plain} is not served: {:?}", admission.response);
         for (host, options) in &edge.routes {
             let denied = exchange(stage, edge, host, PATH, Client::Anonymous).await?;
             let admitted = exchange(stage, edge, host, PATH, Client::Authorized).await?;
             // Options that contradict each other or the Gateway's close the route for every client.
-            let has_status = |code| {
-                [&denied, &admitted]
-                    .iter()
-                    .all(|exchange| status(&exchange.response) == code && exchange.outer.is_none())
-            };
-            // With the libraries of edition v1, the rival's ListenerSet takes a host, although its routes are closed too.
-            let is_closed = has_status(403) || (libraries == Libraries::FirstEdition && has_status(404));
+            let is_closed = [&denied, &admitted]
+                .iter()
+                .all(|exchange| status(&exchange.response) == 403 && exchange.outer.is_none());
             let mut faults = Vec::new();
             if !(is_closed || matches!(status(&denied.response), 302 | 401 | 403)) || !denied.inner.is_empty() {
                 faults.push(format!("a client without credentials got past the Gateway: {:?}", denied.response));

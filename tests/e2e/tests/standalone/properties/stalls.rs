@@ -51,8 +51,6 @@ const ENDS: [&str; 4] = [r"\.(bak|old)$", r"\.(sql|env)$", "[0-9][0-9]$", r"\.x\
 
 on_haproxy!(neighbour_is_served:
     #[ignore = "make test-proxy, long"]
-    no_request_stops_the_worker_on_3_0 = "3.0",
-    #[ignore = "make test-proxy, long"]
     no_request_stops_the_worker_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     no_request_stops_the_worker_on_3_4 = "3.4",

@@ -54,7 +54,7 @@ fn rust_handler_runs_on_an_ingress_and_an_http_route() -> Result<()> {
     let author = Author::new()?;
     author.follow("", &["Write the handler", "Build and try it", "Test it"], "3.4")?;
     author.check_run_command()?;
-    ["3.4", "3.0"].into_iter().try_for_each(|version| author.deploy(version))
+    ["3.4", "3.2"].into_iter().try_for_each(|version| author.deploy(version))
 }
 
 #[test]

@@ -54,7 +54,7 @@ on_haproxy!(changes_whole:
     #[ignore = "make test-proxy"]
     a_policy_changes_whole_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    a_policy_changes_whole_on_3_0 = "3.0",
+    a_policy_changes_whole_on_3_2 = "3.2",
 );
 
 async fn changes_whole(haproxy: HaproxyBuild) -> Result<()> {
@@ -90,7 +90,7 @@ on_haproxy!(waiting:
     #[ignore = "make test-proxy"]
     a_waiting_request_gets_no_later_credentials_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    a_waiting_request_gets_no_later_credentials_on_3_0 = "3.0",
+    a_waiting_request_gets_no_later_credentials_on_3_2 = "3.2",
 );
 
 async fn waiting(haproxy: HaproxyBuild) -> Result<()> {
@@ -122,7 +122,7 @@ on_haproxy!(rotation:
     #[ignore = "make test-proxy"]
     a_rotation_fails_no_request_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    a_rotation_fails_no_request_on_3_0 = "3.0",
+    a_rotation_fails_no_request_on_3_2 = "3.2",
 );
 
 async fn rotation(haproxy: HaproxyBuild) -> Result<()> {
@@ -157,7 +157,7 @@ on_haproxy!(first_and_last:
     #[ignore = "make test-proxy"]
     the_first_and_the_last_check_need_no_reload_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    the_first_and_the_last_check_need_no_reload_on_3_0 = "3.0",
+    the_first_and_the_last_check_need_no_reload_on_3_2 = "3.2",
 );
 
 async fn first_and_last(haproxy: HaproxyBuild) -> Result<()> {
@@ -184,7 +184,7 @@ on_haproxy!(crash:
     #[ignore = "make test-proxy"]
     a_crash_reopens_no_route_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    a_crash_reopens_no_route_on_3_0 = "3.0",
+    a_crash_reopens_no_route_on_3_2 = "3.2",
 );
 
 async fn crash(haproxy: HaproxyBuild) -> Result<()> {

@@ -8,7 +8,7 @@ on_haproxy!(confined:
     #[ignore = "make test-proxy"]
     checks_of_a_confined_worker_are_reported_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    checks_of_a_confined_worker_are_reported_on_3_0 = "3.0",
+    checks_of_a_confined_worker_are_reported_on_3_2 = "3.2",
 );
 
 async fn confined(haproxy: HaproxyBuild) -> Result<()> {
@@ -23,10 +23,7 @@ async fn confined(haproxy: HaproxyBuild) -> Result<()> {
         let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
         config["spec"]["templateSnippets"]["global/99-user"] = json!({ "template": format!("{line}\n") });
         shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
-        // HAProxy 3.0 waits 15 s for the request host before it responds with 503.
-        if status == 200 || haproxy.version != "3.0" {
-            shop.curl("checked.test", "/").until(status).await;
-        }
+        shop.curl("checked.test", "/").until(status).await;
         eventually(&format!("the status for `{line}`"), async || {
             let config = haptic.status_text("config");
             let objects = haptic.status_text("objects");

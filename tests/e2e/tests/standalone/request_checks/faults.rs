@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 on_haproxy!(faults_close_only_their_routes:
     #[ignore = "make test-proxy, long"]
-    faults_close_only_their_routes_on_3_0 = "3.0",
+    faults_close_only_their_routes_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     faults_close_only_their_routes_on_3_4 = "3.4",
 );
@@ -76,8 +76,7 @@ async fn faults_close_only_their_routes(haproxy: HaproxyBuild) -> Result<()> {
     let second = eventually("a new request host", async || {
         let (denied, plain) = tokio::join!(status("denied", "/"), status("shop", "/"));
         assert_eq!(plain.ok(), Some(200));
-        // Without a host, HAProxy 3.0 waits for longer than this client.
-        assert!(matches!(denied, Ok(403 | 503) | Err(_)), "{denied:?}");
+        assert!(matches!(denied, Ok(403 | 503)), "{denied:?}");
         host_pid(&haptic).filter(|pid| *pid != first && denied.is_ok_and(|status| status == 403))
     })
     .await;

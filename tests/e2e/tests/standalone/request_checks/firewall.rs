@@ -16,7 +16,7 @@ on_haproxy!(inspects_requests:
     #[ignore = "make test-proxy"]
     firewall_inspects_selected_routes_and_fails_closed_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    firewall_inspects_selected_routes_and_fails_closed_on_3_0 = "3.0",
+    firewall_inspects_selected_routes_and_fails_closed_on_3_2 = "3.2",
 );
 
 async fn inspects_requests(haproxy: HaproxyBuild) -> Result<()> {

@@ -43,7 +43,7 @@ on_haproxy!(only_valid_tokens_pass:
     #[ignore = "make test-proxy"]
     only_valid_tokens_pass_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    only_valid_tokens_pass_on_3_0 = "3.0",
+    only_valid_tokens_pass_on_3_2 = "3.2",
 );
 
 async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {

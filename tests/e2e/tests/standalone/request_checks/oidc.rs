@@ -41,7 +41,7 @@ async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout()
     for shop in [&first, &second] {
         protect(shop, &provider.issuer)?;
     }
-    let [new, old] = ["3.4", "3.0"].map(|version| builds(&[version]).remove(0));
+    let [new, old] = ["3.4", "3.2"].map(|version| builds(&[version]).remove(0));
     let (mut haptic, other, browser) =
         tokio::try_join!(Haptic::serve(&first, &new), Haptic::serve(&second, &old), Browser::start(Scripts::On))?;
     browser.ignore_certificate_errors().await?;

@@ -1,11 +1,11 @@
 //! How options become checks. The cases in `tests/cases/annotations` have the requests that need no plugin or provider.
 
-use std::{collections::BTreeMap, net::TcpListener, process::Command};
+use std::{collections::BTreeMap, fs, net::TcpListener, process::Command};
 
 use anyhow::{Result, ensure};
 use haptic_e2e::{
-    CONFIG, CommandOutput, Curl, HaproxyBuild, Haptic, Shop, binary, builds, eventually, ingress, on_haproxy,
-    request_plugin::RequestPlugin,
+    CONFIG, CommandOutput, Curl, HaproxyBuild, Haptic, RunOptions, Shop, binary, builds, eventually, ingress,
+    on_haproxy, request_plugin::RequestPlugin,
 };
 use serde_json::{Value, json};
 
@@ -44,7 +44,8 @@ async fn checks_of_every_level_apply_in_order() -> Result<()> {
         route("twice", "/"),
     ];
     shop.apply("checks", &objects)?;
-    let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+    let haproxy = builds(&["3.4"]).remove(0);
+    let mut haptic = Haptic::serve(&shop, &haproxy).await?;
 
     let gateway =
         |host: &str, path: &str| Curl::new((shop.http().ip(), GATEWAY_PORT).into(), &format!("http://{host}{path}"));
@@ -80,7 +81,12 @@ async fn checks_of_every_level_apply_in_order() -> Result<()> {
         ["check 1: runs the plugin guest", "check 4: ", "denies clients", "check 5: "].map(|text| explained.find(text));
     ensure!(places[0].is_some() && places.is_sorted(), "{explained}");
 
+    // Only a first configuration may close routes, because none is served yet.
+    haptic.stop().await;
+    drop(haptic);
+    fs::remove_dir_all(shop.state())?;
     shop.configure(&json!({ "default_annotations": { "haptic.rs/plugins": "absent" } }))?;
+    let _haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;
     shop.curl("names.test", "/").until(403).await;
     gateway("web.test", "/").until(403).await;
     Ok(())
@@ -88,7 +94,7 @@ async fn checks_of_every_level_apply_in_order() -> Result<()> {
 
 on_haproxy!(keeps_outer_edits:
     #[ignore = "make test-proxy, long"]
-    edits_of_an_outer_check_precede_and_outlast_the_route_on_3_0 = "3.0",
+    edits_of_an_outer_check_precede_and_outlast_the_route_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     edits_of_an_outer_check_precede_and_outlast_the_route_on_3_4 = "3.4",
 );

@@ -8,7 +8,7 @@ on_haproxy!(applies_decisions:
     #[ignore = "make test-proxy"]
     decisions_reach_backends_clients_and_logs_on_3_4 = "3.4",
     #[ignore = "make test-proxy, long"]
-    decisions_reach_backends_clients_and_logs_on_3_0 = "3.0",
+    decisions_reach_backends_clients_and_logs_on_3_2 = "3.2",
 );
 
 async fn applies_decisions(haproxy: HaproxyBuild) -> Result<()> {

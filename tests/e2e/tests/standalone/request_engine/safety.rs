@@ -31,9 +31,8 @@ fn request(name: &str, headers: usize) -> String {
 }
 
 async fn many_headers(haproxy: HaproxyBuild) -> Result<()> {
-    let edition = |name: &str| json!({ "templating": { "libraryEdition": name } });
     let lowered = json!({ "templateSnippets": { "global/50-own": { "template": "tune.http.maxhdr 64" } } });
-    for (spec, limit) in [(edition("v1"), 101), (edition("v2"), 101), (edition("v3"), 512), (lowered, 64)] {
+    for (spec, limit) in [(json!({}), 512), (lowered, 64)] {
         let shop = shop_with(spec, &[("auth", AUTH), ("mirror", MIRROR)]).await?;
         let haptic = Haptic::serve(&shop, &haproxy).await?;
         let before = haptic.processes()?;
@@ -168,41 +167,41 @@ async fn cancelled_request(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(long_url:
-    #[ignore = "make test-proxy"] a_long_url_passes_auth_url_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] a_long_url_passes_auth_url_on_3_2 = "3.2",
     #[ignore = "make test-proxy"] a_long_url_passes_auth_url_on_3_4 = "3.4",
 );
 
 on_haproxy!(cancelled_request:
-    #[ignore = "make test-proxy"] a_cancelled_request_is_logged_as_an_abort_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] a_cancelled_request_is_logged_as_an_abort_on_3_2 = "3.2",
     #[ignore = "make test-proxy"] a_cancelled_request_is_logged_as_an_abort_on_3_4 = "3.4",
 );
 
 on_haproxy!(many_headers:
-    #[ignore = "make test-proxy"] many_headers_crash_no_edition_on_3_0 = "3.0",
-    #[ignore = "make test-proxy"] many_headers_crash_no_edition_on_3_4 = "3.4",
+    #[ignore = "make test-proxy"] many_headers_crash_no_worker_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"] many_headers_crash_no_worker_on_3_4 = "3.4",
 );
 
 on_haproxy!(own_rules:
-    #[ignore = "make test-proxy"] own_rules_skip_no_decision_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] own_rules_skip_no_decision_on_3_2 = "3.2",
     #[ignore = "make test-proxy"] own_rules_skip_no_decision_on_3_4 = "3.4",
 );
 
 on_haproxy!(graceful_stop:
-    #[ignore = "make test-proxy"] hops_work_during_a_graceful_stop_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] hops_work_during_a_graceful_stop_on_3_2 = "3.2",
     #[ignore = "make test-proxy"] hops_work_during_a_graceful_stop_on_3_4 = "3.4",
 );
 
 on_haproxy!(leading_wildcard:
-    #[ignore = "make test-proxy"] ordinary_patterns_search_long_texts_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] ordinary_patterns_search_long_texts_on_3_2 = "3.2",
     #[ignore = "make test-proxy"] ordinary_patterns_search_long_texts_on_3_4 = "3.4",
 );
 
 on_haproxy!(hop_timeout:
-    #[ignore = "make test-proxy"] a_hop_keeps_the_timeout_of_the_backend_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] a_hop_keeps_the_timeout_of_the_backend_on_3_2 = "3.2",
     #[ignore = "make test-proxy"] a_hop_keeps_the_timeout_of_the_backend_on_3_4 = "3.4",
 );
 
 on_haproxy!(slow_mirror:
-    #[ignore = "make test-proxy"] a_slow_mirror_gets_one_copy_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] a_slow_mirror_gets_one_copy_on_3_2 = "3.2",
     #[ignore = "make test-proxy"] a_slow_mirror_gets_one_copy_on_3_4 = "3.4",
 );

@@ -27,7 +27,7 @@ async fn many_rejected(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(many_rejected:
     #[ignore = "make test-proxy, long"]
-    starts_with_many_objects_that_haproxy_rejects_on_3_0 = "3.0",
+    starts_with_many_objects_that_haproxy_rejects_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     starts_with_many_objects_that_haproxy_rejects_on_3_4 = "3.4",
 );
@@ -58,7 +58,7 @@ async fn keep_last(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(keep_last:
     #[ignore = "make test-proxy, long"]
-    keep_last_keeps_the_route_and_its_endpoints_current_on_3_0 = "3.0",
+    keep_last_keeps_the_route_and_its_endpoints_current_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     keep_last_keeps_the_route_and_its_endpoints_current_on_3_4 = "3.4",
 );
@@ -110,7 +110,7 @@ async fn listeners(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(listeners:
     #[ignore = "make test-proxy, long"]
-    oldest_object_gets_the_port_and_quarantine_ends_with_its_cause_on_3_0 = "3.0",
+    oldest_object_gets_the_port_and_quarantine_ends_with_its_cause_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     oldest_object_gets_the_port_and_quarantine_ends_with_its_cause_on_3_4 = "3.4",
 );

@@ -88,7 +88,7 @@ async fn large_objects_stay_protected(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(large_objects_stay_protected:
     #[ignore = "make test-proxy, long, alone"]
-    large_objects_stay_protected_on_3_0 = "3.0",
+    large_objects_stay_protected_on_3_2 = "3.2",
     #[ignore = "make test-proxy, alone"]
     large_objects_stay_protected_on_3_4 = "3.4",
 );
@@ -98,9 +98,7 @@ on_haproxy!(large_objects_stay_protected:
 async fn ingress_that_runs_out_of_fuel_is_closed() -> Result<()> {
     let shop = open("annotations").await?;
     let exhaust = "{% if \"exhaust\" in annotations %}{% for _ in range(9999) %}{{ (\"x\" * 1000000) | length }}{% endfor %}{% endif %}";
-    let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
-    config["spec"]["templateSnippets"]["ingress-policy"] = json!({ "template": exhaust });
-    shop.write(CONFIG, &config.to_string())?;
+    shop.append_to_snippet("ingress", "_ingress-annotations", exhaust)?;
     let [open, protected] = host("fuel", &["/admin".to_owned()], "haptic.rs/allow-list", "127.0.0.0/8");
     write(&shop, "fuel", &[open, annotated(protected, "exhaust", "true")])?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
@@ -162,7 +160,7 @@ async fn sessions_of_a_removed_ca_do_not_resume(haproxy: HaproxyBuild) -> Result
 
 on_haproxy!(sessions_of_a_removed_ca_do_not_resume:
     #[ignore = "make test-proxy, long"]
-    sessions_of_a_removed_ca_do_not_resume_on_3_0 = "3.0",
+    sessions_of_a_removed_ca_do_not_resume_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     sessions_of_a_removed_ca_do_not_resume_on_3_4 = "3.4",
 );

@@ -58,7 +58,7 @@ async fn paths_and_headers(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(paths_and_headers:
     #[ignore = "make test-proxy, long"]
-    normalises_paths_and_replaces_forwarding_headers_on_3_0 = "3.0",
+    normalises_paths_and_replaces_forwarding_headers_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     normalises_paths_and_replaces_forwarding_headers_on_3_4 = "3.4",
 );
@@ -104,7 +104,7 @@ async fn classes_and_access_control(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(classes_and_access_control:
     #[ignore = "make test-proxy, long"]
-    honours_the_class_annotation_and_closes_protected_routes_on_3_0 = "3.0",
+    honours_the_class_annotation_and_closes_protected_routes_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     honours_the_class_annotation_and_closes_protected_routes_on_3_4 = "3.4",
 );
@@ -152,7 +152,7 @@ async fn service_ports(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(service_ports:
     #[ignore = "make test-proxy, long"]
-    finds_the_tcp_port_and_the_named_port_of_an_external_name_on_3_0 = "3.0",
+    finds_the_tcp_port_and_the_named_port_of_an_external_name_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     finds_the_tcp_port_and_the_named_port_of_an_external_name_on_3_4 = "3.4",
 );

@@ -99,7 +99,7 @@ async fn hostile_values(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(hostile_values:
     #[ignore = "make test-proxy, long"]
-    hostile_values_change_no_entry_of_another_object_on_3_0 = "3.0",
+    hostile_values_change_no_entry_of_another_object_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     hostile_values_change_no_entry_of_another_object_on_3_4 = "3.4",
 );
@@ -140,7 +140,7 @@ async fn long_values(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(long_values:
     #[ignore = "make test-proxy, long"]
-    serves_2500_hosts_of_one_secret_and_names_of_253_bytes_on_3_0 = "3.0",
+    serves_2500_hosts_of_one_secret_and_names_of_253_bytes_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     serves_2500_hosts_of_one_secret_and_names_of_253_bytes_on_3_4 = "3.4",
 );

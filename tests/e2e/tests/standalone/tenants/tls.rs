@@ -68,7 +68,7 @@ async fn bad_secrets(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(bad_secrets:
     #[ignore = "make test-proxy, long"]
-    two_hundred_bad_secrets_affect_only_their_certificates_on_3_0 = "3.0",
+    two_hundred_bad_secrets_affect_only_their_certificates_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     two_hundred_bad_secrets_affect_only_their_certificates_on_3_4 = "3.4",
 );
@@ -86,7 +86,7 @@ async fn empty_default(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(empty_default:
     #[ignore = "make test-proxy, long"]
-    starts_with_an_empty_default_certificate_on_3_0 = "3.0",
+    starts_with_an_empty_default_certificate_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     starts_with_an_empty_default_certificate_on_3_4 = "3.4",
 );

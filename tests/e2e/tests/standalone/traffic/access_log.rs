@@ -76,7 +76,7 @@ async fn default_format(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(default_format:
     #[ignore = "make test-proxy, long"]
-    logs_each_request_as_json_on_3_0 = "3.0",
+    logs_each_request_as_json_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     logs_each_request_as_json_on_3_4 = "3.4",
 );
@@ -121,7 +121,7 @@ async fn other_formats(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(other_formats:
     #[ignore = "make test-proxy, long"]
-    log_format_is_configurable_on_3_0 = "3.0",
+    log_format_is_configurable_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     log_format_is_configurable_on_3_4 = "3.4",
 );

@@ -75,7 +75,7 @@ async fn forwarding_headers(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(forwarding_headers:
     #[ignore = "make test-proxy, long"]
-    only_trusted_proxies_name_the_client_on_3_0 = "3.0",
+    only_trusted_proxies_name_the_client_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     only_trusted_proxies_name_the_client_on_3_4 = "3.4",
 );
@@ -123,7 +123,7 @@ async fn proxy_protocol(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(proxy_protocol:
     #[ignore = "make test-proxy, long"]
-    only_listed_networks_use_the_proxy_protocol_on_3_0 = "3.0",
+    only_listed_networks_use_the_proxy_protocol_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     only_listed_networks_use_the_proxy_protocol_on_3_4 = "3.4",
 );

@@ -106,7 +106,7 @@ async fn resolved_names(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(resolved_names:
     #[ignore = "make test-proxy, long"]
-    names_resolve_across_reloads_on_3_0 = "3.0",
+    names_resolve_across_reloads_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     names_resolve_across_reloads_on_3_4 = "3.4",
 );
@@ -142,7 +142,7 @@ async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(default_settings:
     #[ignore = "make test-proxy, long"]
-    needs_no_setting_on_3_0 = "3.0",
+    needs_no_setting_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     needs_no_setting_on_3_4 = "3.4",
 );
@@ -160,7 +160,7 @@ async fn without_resolv_conf(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(without_resolv_conf:
     #[ignore = "make test-proxy, long"]
-    starts_without_resolv_conf_on_3_0 = "3.0",
+    starts_without_resolv_conf_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     starts_without_resolv_conf_on_3_4 = "3.4",
 );

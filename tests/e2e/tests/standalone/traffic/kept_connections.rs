@@ -66,7 +66,7 @@ async fn passthrough_leaves_https_alone(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(passthrough_leaves_https_alone:
     #[ignore = "make test-proxy"]
-    passthrough_changes_neither_timeouts_nor_the_stop_on_3_0 = "3.0",
+    passthrough_changes_neither_timeouts_nor_the_stop_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     passthrough_changes_neither_timeouts_nor_the_stop_on_3_4 = "3.4",
 );
@@ -87,7 +87,7 @@ async fn unused_connection(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(unused_connection:
     #[ignore = "make test-proxy, long"]
-    only_a_started_request_gets_408_on_3_0 = "3.0",
+    only_a_started_request_gets_408_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     only_a_started_request_gets_408_on_3_4 = "3.4",
 );

@@ -48,7 +48,7 @@ async fn sizes_and_retries(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(sizes_and_retries:
     #[ignore = "make test-proxy, long"]
-    large_headers_pass_and_safe_requests_are_retried_on_3_0 = "3.0",
+    large_headers_pass_and_safe_requests_are_retried_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     large_headers_pass_and_safe_requests_are_retried_on_3_4 = "3.4",
 );
@@ -89,7 +89,7 @@ async fn idle_connections(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(idle_connections:
     #[ignore = "make test-proxy, long"]
-    idle_connections_stay_open_on_3_0 = "3.0",
+    idle_connections_stay_open_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     idle_connections_stay_open_on_3_4 = "3.4",
 );

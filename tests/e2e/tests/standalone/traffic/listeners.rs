@@ -29,7 +29,7 @@ async fn both_families(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(both_families:
     #[ignore = "make test-proxy, long"]
-    listens_on_ipv4_and_ipv6_on_3_0 = "3.0",
+    listens_on_ipv4_and_ipv6_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     listens_on_ipv4_and_ipv6_on_3_4 = "3.4",
 );
@@ -42,7 +42,7 @@ async fn socket_types(haproxy: HaproxyBuild) -> Result<()> {
     let template = format!(
         "frontend extra from haptic\n{{{{ bind('extra', '9100-9102', address=bind_address) }}}}\n\
          {{{{ bind('extra', address='unix@{path}', mode=600) }}}}\n{{{{ bind('extra', address='abnsz@{name}') \
-         if haproxy.at_least(3, 1) else bind('extra', address='abns@{name}') }}}}\nhttp-request return status 204\n"
+         }}}}\nhttp-request return status 204\n"
     );
     let snippet = format!("  templateSnippets:\n    frontends/60-extra: {}\n", json!({ "template": template }));
     shop.edit(CONFIG, "  templateSnippets:\n", &snippet)?;
@@ -52,16 +52,13 @@ async fn socket_types(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(request(port).send().await?.status, 204);
     }
     assert_eq!(request(9).arguments(&["--unix-socket", &path]).send().await?.status, 204);
-    // HAProxy pads an `abns` name with zeros, which curl cannot do.
-    if haproxy.version != "3.0" {
-        assert_eq!(request(9).arguments(&["--abstract-unix-socket", &name]).send().await?.status, 204);
-    }
+    assert_eq!(request(9).arguments(&["--abstract-unix-socket", &name]).send().await?.status, 204);
     Ok(())
 }
 
 on_haproxy!(socket_types:
     #[ignore = "make test-proxy, long"]
-    binds_ranges_and_local_sockets_on_3_0 = "3.0",
+    binds_ranges_and_local_sockets_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     binds_ranges_and_local_sockets_on_3_4 = "3.4",
 );

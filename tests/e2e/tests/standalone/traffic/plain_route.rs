@@ -124,7 +124,7 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(plain_route:
     #[ignore = "make test-proxy, long"]
-    passes_few_rules_and_one_call_on_3_0 = "3.0",
+    passes_few_rules_and_one_call_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     passes_few_rules_and_one_call_on_3_4 = "3.4",
 );

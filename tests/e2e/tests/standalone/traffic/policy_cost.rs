@@ -55,7 +55,7 @@ async fn policies_do_little_work(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(policies_do_little_work:
     #[ignore = "make test-proxy, long"]
-    policies_do_little_work_on_3_0 = "3.0",
+    policies_do_little_work_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     policies_do_little_work_on_3_4 = "3.4",
 );

@@ -56,7 +56,7 @@ async fn redirects(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(redirects:
     #[ignore = "make test-proxy, long"]
-    redirect_and_hsts_are_opt_in_on_3_0 = "3.0",
+    redirect_and_hsts_are_opt_in_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     redirect_and_hsts_are_opt_in_on_3_4 = "3.4",
 );
@@ -109,7 +109,7 @@ async fn bodies(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(bodies:
     #[ignore = "make test-proxy, long"]
-    compresses_and_serves_error_pages_on_3_0 = "3.0",
+    compresses_and_serves_error_pages_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     compresses_and_serves_error_pages_on_3_4 = "3.4",
 );

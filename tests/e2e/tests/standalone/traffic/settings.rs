@@ -52,7 +52,7 @@ on_haproxy!(wrong_values:
 async fn without_quic(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     // Every installed build has QUIC, so the library tests for a feature that none has.
-    shop.edit("common/libraries/ssl.yaml", "!feature(QUIC)", "!feature(WURFL)")?;
+    shop.edit(&shop.export_library("ssl")?, "!feature(QUIC)", "!feature(WURFL)")?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     shop.configure(&json!({ "http3": { "enabled": true } }))?;
     haptic.wait_for_message(0, &["spec.extraContext.http3.enabled needs an HAProxy that is built with QUIC"]).await;
@@ -62,7 +62,7 @@ async fn without_quic(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(without_quic:
     #[ignore = "make test-proxy, long"]
-    http3_without_quic_is_rejected_on_3_0 = "3.0",
+    http3_without_quic_is_rejected_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     http3_without_quic_is_rejected_on_3_4 = "3.4",
 );

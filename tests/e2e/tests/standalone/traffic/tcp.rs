@@ -68,7 +68,7 @@ async fn tcp_services(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(tcp_services:
     #[ignore = "make test-proxy, long"]
-    proxies_tcp_services_on_3_0 = "3.0",
+    proxies_tcp_services_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     proxies_tcp_services_on_3_4 = "3.4",
 );

@@ -64,7 +64,7 @@ async fn fallback(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(fallback:
     #[ignore = "make test-proxy, long"]
-    serves_a_fallback_certificate_on_3_0 = "3.0",
+    serves_a_fallback_certificate_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     serves_a_fallback_certificate_on_3_4 = "3.4",
 );
@@ -106,7 +106,7 @@ async fn algorithms(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(algorithms:
     #[ignore = "make test-proxy, long"]
-    serves_rsa_and_ecdsa_with_the_configured_ciphers_on_3_0 = "3.0",
+    serves_rsa_and_ecdsa_with_the_configured_ciphers_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     serves_rsa_and_ecdsa_with_the_configured_ciphers_on_3_4 = "3.4",
 );

@@ -1,4 +1,4 @@
-//! Sends the requests of the cases through the last release's libraries and the current ones, and compares the results.
+//! Sends the requests of the cases through the previous release's binary and the current one, and compares the results.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,14 +22,6 @@ use crate::annotations::{
     selection,
     vocabulary::{self, Key},
 };
-
-/// An intended difference from the release.
-struct Correction {
-    /// The start of `FILE:CASE`.
-    case: &'static str,
-    /// The start of [`Subject::aspect`].
-    aspect: &'static str,
-}
 
 /// Two values that count as equal.
 struct Race {
@@ -57,16 +49,6 @@ enum Hooks {
 
 type Observations = BTreeMap<Subject, String>;
 
-const RELEASE: &str = "3de99fa8";
-const CORRECTIONS: &[Correction] = &[
-    // More requests keep their connection to the backend.
-    Correction { case: "", aspect: "backend connection" },
-    // The scheme from a PROXY header is known before the first hook.
-    Correction { case: "ingress-nginx-balancer.yaml:proxy-protocol", aspect: "backend seen-client" },
-    Correction { case: "ingress-nginx-settings.yaml:proxy-in-front-of-the-balancer", aspect: "backend seen-client" },
-    // An HTTP/2 backend gets the scheme of its own connection.
-    Correction { case: "", aspect: "backend mock-origin" },
-];
 /// The values that a race decides in both versions.
 const RACES: &[Race] = &[
     // With TLS 1.3, a backend can reject a missing client certificate before or after HAProxy has sent the request.
@@ -90,13 +72,13 @@ static VARYING: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "make test-proxy"]
-async fn current_libraries_differ_from_the_release_only_by_corrections() -> Result<()> {
+#[ignore = "make test-upgrade"]
+async fn cases_get_the_same_responses_as_from_the_release() -> Result<()> {
     compare_cases(Hooks::Empty).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "make test-proxy"]
+#[ignore = "make test-upgrade"]
 async fn rules_in_hooks_see_the_same_as_in_the_release() -> Result<()> {
     compare_cases(Hooks::WithRules).await
 }
@@ -114,7 +96,7 @@ async fn compare_cases(hooks: Hooks) -> Result<()> {
         }
     }
     ensure!(count > 0, "HAPTIC_CASES={} selects no case", selection());
-    ensure!(differences.is_empty(), "fix each difference, or add it to CORRECTIONS:\n{}", differences.join("\n"));
+    ensure!(differences.is_empty(), "these results differ from those of the release:\n{}", differences.join("\n"));
     Ok(())
 }
 
@@ -125,7 +107,7 @@ fn load(directory: &str) -> Result<Vec<Source>> {
         let is_sampled =
             source.case.has_default_configuration() && SAMPLE.iter().any(|file| source.label.starts_with(file));
         let needs_only_haproxy = !source.case.oauth2_proxy && !source.mentions("gunicorn");
-        if (wants_all || is_sampled) && needs_only_haproxy && source.case.suits_a_release() {
+        if (wants_all || is_sampled) && needs_only_haproxy && source.case.edited_library.is_none() {
             let mut document = source.document.clone();
             document["nginx"] = Value::Null;
             sources.push(source.with_document(&source.label, document)?);
@@ -142,14 +124,14 @@ async fn compare(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], hooks
     if hooks == Hooks::WithRules {
         stage.add_hook_rules()?;
     }
+    stage.shop.use_bundled_libraries()?;
+
     let mut results = Vec::new();
-    for libraries in ["the checkout", RELEASE] {
-        if libraries == RELEASE {
-            stage.use_release(RELEASE)?;
-        }
-        let haptic = Haptic::start(&stage.shop, haproxy, RunOptions::default())?;
+    for (binary, options) in [("the checkout", RunOptions::default()), ("the release", RunOptions::previous_release())]
+    {
+        let haptic = Haptic::start(&stage.shop, haproxy, options)?;
         let mut run = Run { stage, haptic, cases, variants, plan: Value::Null };
-        run.wait_for(Step::All).await.with_context(|| format!("deploy the libraries of {libraries}"))?;
+        run.wait_for(Step::All).await.with_context(|| format!("deploy with the binary of {binary}"))?;
         results.push(run.observe().await);
         run.haptic.stop().await;
         drop(run.haptic);
@@ -164,13 +146,10 @@ fn differences(current: &Observations, released: &Observations) -> Vec<String> {
     let mut differences = Vec::new();
     for subject in current.keys().chain(released.keys()).collect::<BTreeSet<_>>() {
         let Subject { case, request, aspect } = subject;
-        let is_corrected = CORRECTIONS
-            .iter()
-            .any(|correction| case.starts_with(correction.case) && aspect.starts_with(correction.aspect));
         let [now, before] = [current, released].map(|all| all.get(subject).map_or("absent", String::as_str));
         let mut races = RACES.iter().filter(|race| case.starts_with(race.case) && aspect == race.aspect);
         let is_race = races.any(|race| race.values.contains(&now) && race.values.contains(&before));
-        if now != before && !is_corrected && !is_race {
+        if now != before && !is_race {
             differences.push(format!("{case}: {request}: {aspect} was {before:.200}, and is {now:.200}"));
         }
     }

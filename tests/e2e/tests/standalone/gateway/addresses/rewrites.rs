@@ -45,7 +45,7 @@ async fn only_moved_paths_get_the_guards_of_ingresses(haproxy: HaproxyBuild) -> 
 
 on_haproxy!(only_moved_paths_get_the_guards_of_ingresses:
     #[ignore = "make test-proxy, long"]
-    only_moved_paths_get_the_guards_of_ingresses_on_3_0 = "3.0",
+    only_moved_paths_get_the_guards_of_ingresses_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     only_moved_paths_get_the_guards_of_ingresses_on_3_4 = "3.4",
 );

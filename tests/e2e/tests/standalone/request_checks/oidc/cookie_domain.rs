@@ -18,7 +18,7 @@ struct Jar(BTreeMap<String, String>);
 
 on_haproxy!(shares_one_session:
     #[ignore = "make test-proxy, long"]
-    ingresses_share_a_session_and_a_callback_that_no_backend_sees_on_3_0 = "3.0",
+    ingresses_share_a_session_and_a_callback_that_no_backend_sees_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     ingresses_share_a_session_and_a_callback_that_no_backend_sees_on_3_4 = "3.4",
 );

@@ -57,7 +57,7 @@ async fn run(has_store: bool) -> Result<()> {
     };
     let _store = spawn("valkey-server").or_else(|_| spawn("redis-server"))?;
     let mut instances = Vec::new();
-    for (shop, haproxy) in shops.iter().zip(builds(&["3.4", "3.0"])) {
+    for (shop, haproxy) in shops.iter().zip(builds(&["3.4", "3.2"])) {
         protect(shop, &keycloak.issuer)?;
         let environment =
             has_store.then(|| ("HAPTIC_RATE_LIMIT_STORE", format!("redis://{store}"))).into_iter().collect();

@@ -11,7 +11,7 @@ const CHUNKED: &str = "Transfer-Encoding: chunked";
 
 on_haproxy!(plugins_read_whole_bodies:
     #[ignore = "make test-proxy, long"]
-    plugins_read_whole_bodies_on_3_0 = "3.0",
+    plugins_read_whole_bodies_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     plugins_read_whole_bodies_on_3_4 = "3.4",
 );

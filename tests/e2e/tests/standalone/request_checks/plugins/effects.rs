@@ -13,7 +13,7 @@ const EVENTS: &str = "haptic_request_plugin_events_total";
 
 on_haproxy!(plugins_have_effects:
     #[ignore = "make test-proxy, long"]
-    plugins_have_effects_on_3_0 = "3.0",
+    plugins_have_effects_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     plugins_have_effects_on_3_4 = "3.4",
 );
@@ -123,7 +123,7 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(new_targets_respect_remaining_ingresses:
     #[ignore = "make test-proxy, long"]
-    new_targets_respect_remaining_ingresses_on_3_0 = "3.0",
+    new_targets_respect_remaining_ingresses_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     new_targets_respect_remaining_ingresses_on_3_4 = "3.4",
 );

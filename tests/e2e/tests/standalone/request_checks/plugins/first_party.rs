@@ -16,7 +16,7 @@ const PASSWORD_OPTION: [(&str, &str); 1] = [("haptic.rs/basic-auth-secret", "use
 
 on_haproxy!(first_party_plugins_work:
     #[ignore = "make test-proxy, long"]
-    first_party_plugins_work_on_3_0 = "3.0",
+    first_party_plugins_work_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     first_party_plugins_work_on_3_4 = "3.4",
 );
@@ -108,7 +108,7 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(signed_bodies_keep_their_status:
     #[ignore = "make test-proxy"]
-    signed_bodies_keep_their_status_on_3_0 = "3.0",
+    signed_bodies_keep_their_status_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     signed_bodies_keep_their_status_on_3_4 = "3.4",
 );

@@ -8,7 +8,7 @@ use super::{Site, both_routes, ingress_with, policy, random_bytes, route_with, s
 
 on_haproxy!(plugins_see_responses:
     #[ignore = "make test-proxy, long"]
-    plugins_see_responses_on_3_0 = "3.0",
+    plugins_see_responses_on_3_2 = "3.2",
     #[ignore = "make test-proxy"]
     plugins_see_responses_on_3_4 = "3.4",
 );
