@@ -516,7 +516,7 @@ spec:
                 description: Settings for template rendering.
                 properties:
                   libraryEdition:
-                    description: A version of the bundled libraries. Only the newest gets new features.
+                    description: A set of the bundled libraries that a stored configuration may name.
                     enum:
                     - v1
                     - v2

@@ -102,6 +102,13 @@ spec:
                   type: object
                 description: Templates for map files, keyed by file name.
                 type: object
+              minHAProxyVersion:
+                description: |-
+                  The oldest HAProxy version that this library supports, such as `3.2`. The load gate rejects an older one, and a
+                  pod that runs one gets no configuration.
+                nullable: true
+                pattern: ^[0-9]{1,3}\.[0-9]{1,3}$
+                type: string
               ownedResources:
                 additionalProperties:
                   description: A kind of Kubernetes object that templates may declare with `resource()`.

@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: annotations
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -909,7 +906,7 @@ spec:
         {% set keys, claimed = annotations | reject("startingwith", "kubectl.kubernetes.io/") | list, hook("handled-annotations") | split | list %}
         {% set summary = translate("haptic_ingress_options", {"metadata": metadata, "spec": item.spec, "annotations": select_keys(annotations, keys),
             "claimed": claimed, "tables": result_of(tables_with, keys | map("basename") | list), "defaults": collected("annotation-defaults") | first,
-            "default_annotations": default_annotations or {}, "settings": settings, "publishes": true}) %}
+            "default_annotations": default_annotations or {}, "settings": settings}) %}
         {% set summary = dict(summary, closed=true, guarded=true) if policies and policies.closed else summary %}
         {{ emit("ingress-options", key=[metadata.namespace, metadata.name], value=summary) }}
         {% if summary.options | dig("canary") %}
@@ -922,8 +919,7 @@ spec:
     _annotations:
       template: |
         {% set settings = {"unenforced_access_control": unenforced_access_control, "max_header_bytes": max_header_bytes,
-            "https_redirect": https_redirect, "hsts": hsts, "server_timeout": server_timeout, "tls_passthrough": tls_passthrough is true,
-            "passthrough_lists": tls_passthrough is true} %}
+            "https_redirect": https_redirect, "hsts": hsts, "server_timeout": server_timeout, "tls_passthrough": tls_passthrough is true} %}
 
         {# Returns the tables with only these rows, because the whole tables would be most of a filter's input. #}
         {% macro tables_with(names) %}

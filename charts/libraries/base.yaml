@@ -3,13 +3,15 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: base
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
+  minHAProxyVersion: '3.2'
   extraContext:
     bind_address: ''
+    bind_options:
+      tcp: ''
+      tls: ''
+      quic: ''
     http_port: 8080
     max_connections: 0
     threads: 0
@@ -86,6 +88,22 @@ spec:
       description: The listen address. Empty means all IPv4 and IPv6 addresses.
       type: string
       nullable: true
+    bind_options:
+      description: Further keywords for the `bind` lines that take traffic, in HAProxy's syntax. Those that haptic sets come later and win.
+      type: object
+      properties:
+        tcp:
+          description: For every TCP socket, such as `defer-accept backlog 8192`.
+          type: string
+          pattern: ^[ -"%-~]*$
+        tls:
+          description: For every socket that terminates TLS, also with QUIC, such as `curves X25519`.
+          type: string
+          pattern: ^[ -"%-~]*$
+        quic:
+          description: For every QUIC socket, such as `quic-cc-algo bbr`.
+          type: string
+          pattern: ^[ -"%-~]*$
     http_port:
       description: The HTTP port.
       type: integer
@@ -349,12 +367,7 @@ spec:
         tune.memory.hot-size 2097152
         # Each stream to a backend has its own HTTP/2 connection, so that an unread response holds up no other.
         tune.h2.be.max-concurrent-streams 1
-        {# Later versions size the window for uploads themselves. #}
-        .if !version_atleast(3.1)
-        tune.h2.fe.initial-window-size 262144
-        .endif
         {{ global }}
-        {% include "_spoe-path" ignore missing %}
 
       defaults haptic-tcp
         mode tcp
@@ -364,7 +377,7 @@ spec:
         timeout client {{ tunnel_timeout }}
         timeout server {{ tunnel_timeout }}
 
-      defaults haptic
+      {% set defaults %}
         mode http
         # Clients that keep their connection see no reset when a worker is replaced.
         option idle-close-on-response
@@ -381,9 +394,11 @@ spec:
         timeout http-request {{ request_timeout }}
         timeout http-keep-alive {{ keep_alive_timeout }}
         timeout tunnel {{ tunnel_timeout }}
-        {% set defaults = hook("defaults") %}
-        {{ defaults }}
-      {% from "_connections" import announce_reuse %}{{ announce_reuse(defaults) }}
+        {{ hook("defaults") }}
+      {% endset %}
+      defaults haptic
+      {{ defaults }}
+      {% from "haptic-connections" import allow_connection_reuse %}{{ allow_connection_reuse(defaults) }}
 
       {% set sections = hook("sections") %}
       {# A configuration may define these resolvers itself. #}
@@ -406,7 +421,7 @@ spec:
       {{ sections }}
 
       {# The result of a hook is memoized, and this template is not. #}
-      {{ hook("_http") }}
+      {{ hook("haptic-http") }}
 
       {{ hook("frontends") }}
 
@@ -433,18 +448,9 @@ spec:
         compression type{% for type in compression.types %} {{ type }}{% endfor +%}
     _connections:
       template: |
-        {# How far the bundled backends reuse connections. docs/development/route-features.md has the reasons. #}
+        {# How far the bundled backends reuse connections. docs/development/frontend.md#connection-reuse has the reasons. #}
         {# Lines with which the operator handles a backend's connections or its failures. The request engine would bypass them. #}
         {% set own_handling = ["http-reuse", "tcp-response", "errorfile", "errorfiles", "errorloc", "errorloc302", "errorloc303", "http-error"] %}
-
-        {# Emits which further requests may reuse a connection, given the text of the hook `defaults`. #}
-        {% macro announce_reuse(defaults) %}
-          {% from "_stages" import has_engine %}
-          {% if not defaults | directives("http-reuse") %}{{ emit("_connection-reuse", key=["first"]) }}{% endif %}
-          {% if result_of(has_engine) and haproxy.at_least(3, 2) and defaults | directives(own_handling) | length <= error_pages | length %}
-            {{ emit("_connection-reuse", key=["unsafe"]) }}
-          {% endif %}
-        {% endmacro %}
 
         {# Returns whether a backend with the lines of these texts reuses connections for requests that must not run twice. #}
         {% macro reuses_for_unsafe_methods(own_texts) %}
@@ -514,23 +520,10 @@ spec:
         http-after-response set-header grpc-status {{ code }} {{ condition }}
         http-after-response set-header grpc-message {{ message | log_format }} {{ condition }}
         {% endmacro %}
-    _http/frontend:
-      template: |
-        {% from "_frontend" import frontend_rules, ports_of %}
-        frontend http from haptic
-          {% for port in result_of(ports_of, "http", http_port) %}
-          {{ bind("http", port, address=bind_address, dual_stack=true) }}
-          {% endfor %}
-          {{ frontend_rules(hook("frontend-http")) }}
-          default_backend haptic-default
     _raw-urls:
       template: |
         {# Only for a frontend that repeats HAProxy's checks, or whose requests come from one that does. #}
-        .if version_atleast(3.1)
         option accept-unsafe-violations-in-http-request
-        .else
-        option accept-invalid-http-request
-        .endif
     _replaced-responses:
       template: |
         {% for status, page in error_pages | dictsort if page | dig("replace_backend_responses") %}
@@ -865,6 +858,12 @@ spec:
         {% endcall %}
         {{ hook("routed", variables=result_of(frontend_variables)) }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
+    global/00-haptic-version:
+      template: |
+        {# The controller may not know a pod's version yet, and the files may be copied to another machine. #}
+        .if !version_atleast(3.2)
+        .alert "the bundled libraries need HAProxy 3.2 or newer"
+        .endif
     global/00-header-count:
       template: |
         {# Only the size of headers should limit them, but HAProxy also needs a number. #}
@@ -880,6 +879,26 @@ spec:
         {% for name in header_case | unique %}
         h1-case-adjust {{ name | lower }} {{ name }}
         {% endfor %}
+    haptic-connections:
+      template: |
+        {# Lets the bundled backends reuse connections for more requests, as far as the lines of the section `defaults haptic` allow. #}
+        {% macro allow_connection_reuse(defaults) %}
+          {% from "_connections" import own_handling %}
+          {% from "_stages" import has_engine %}
+          {% if not defaults | directives("http-reuse") %}{{ emit("_connection-reuse", key=["first"]) }}{% endif %}
+          {% if result_of(has_engine) and defaults | directives(own_handling) | length <= error_pages | length %}
+            {{ emit("_connection-reuse", key=["unsafe"]) }}
+          {% endif %}
+        {% endmacro %}
+    haptic-http/frontend:
+      template: |
+        {% from "_frontend" import frontend_rules, ports_of %}
+        frontend http from haptic
+          {% for port in result_of(ports_of, "http", http_port) %}
+          {{ bind("http", port, address=bind_address, dual_stack=true, options=bind_options.tcp) }}
+          {% endfor %}
+          {{ frontend_rules(hook("frontend-http")) }}
+          default_backend haptic-default
     log-macros:
       template: |
         {# Macros for logging. The agent reads records of the form `\x1eSTATUS MILLISECONDS LABELS LINE`. It counts those with a

@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: gateway-listeners
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   templateSnippets:
@@ -48,13 +45,15 @@ spec:
             {% endif %}
           {% endif %}
         {% endif %}
-          {{ bind(frontend, none if hop else port.bind_port, name=name, **dict(place, **tls.options)) }}
+        {% set options = ("" if hop else bind_options.tcp) ~ " " ~ (bind_options.tls if tls.options else "") %}
+          {{ bind(frontend, none if hop else port.bind_port, name=name, options=options, **dict(place, **tls.options)) }}
         {% if port.second_address and not hop %}
-          {{ bind(frontend, port.bind_port, address=port.second_address, name=name, **tls.options) }}
+          {{ bind(frontend, port.bind_port, address=port.second_address, name=name, options=options, **tls.options) }}
         {% endif %}
         {% if mode == "https" and port.http3 %}
           {% for address in [port.address] + ([port.second_address] if port.second_address else []) %}
-          {{ bind(frontend, port.bind_port, address=address, dual_stack=true, quic=true, name="quic/" ~ name, **dict(tls.options, alpn="h3")) }}
+          {{ bind(frontend, port.bind_port, address=address, dual_stack=true, quic=true, name="quic/" ~ name,
+              options=bind_options.quic ~ " " ~ bind_options.tls, **dict(tls.options, alpn="h3")) }}
           {% endfor %}
           {{- map_entry("http3-ports.map", key=name, value=port.port | string) }}
         {% endif %}

@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: gateway-routes
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   templateSnippets:
@@ -184,7 +181,8 @@ spec:
         {% set wanted = dict(variant if variant is mapping else {"balance": "roundrobin" if is_http else "leastconn"},
             name=name, namespace=own, service=service, port=port, kind="timed" if is_http else "tcp", gateway={"protocol": protocol,
             "client": client, "retry": retry, "has_tls_policies": collected("gateway-policies", own, service) | length > 0}) %}
-        {% with own_rules = none %}{% include "_backend" %}{% endwith %}
+        {% set own_rules %}{% if is_http %}{% include "_route-backend" %}{% endif %}{% endset %}
+        {% include "_backend" %}
     gateway-grpcroute:
       template: |
         {% with kind = "GRPCRoute" %}{% include "_gateway-route" %}{% endwith %}

@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: gateway
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -550,6 +547,7 @@ spec:
           {{ verify_clients("gateway-tcp") }}
           {% endif %}
           {{ log_connections([["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
+          {{ hook("frontend-tcp") }}
           {{ route_connection("ssl_fc_sni,lower") }}
           {% include "routed/99-nearby" %}
           use_backend %[var(txn.backend)]
@@ -563,6 +561,7 @@ spec:
           {% include "frontend/00-accept-proxy" %}
           {{ log_connections([["host", "var(txn.host),bytes(0,256)", "text"], ["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
           tcp-request inspect-delay {{ request_timeout }}
+          {{ hook("frontend-tcp") }}
           tcp-request content reject unless { req.ssl_hello_type 1 }
           tcp-request content reject if { req.ssl_sni -m sub / }
           {{ route_connection("req.ssl_sni,lower") }}

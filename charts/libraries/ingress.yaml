@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: ingress
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -543,11 +540,9 @@ spec:
       template: |
         {# The last rules of every HTTP backend. `_own_texts` have the operator's lines. #}
         {% from "_connections" import reuses_for_unsafe_methods %}
-        {% if _is_repeatable %}
-        {% include "_short-bodies" ignore missing %}
-        {% elif result_of(reuses_for_unsafe_methods, _own_texts | default([])) %}
+        {% if not _is_repeatable and result_of(reuses_for_unsafe_methods, _own_texts | default([])) %}
         {% include "_await-response" %}
-        {% else %}
+        {% elif not _is_repeatable %}
         {# If a reused connection fails, HAProxy tells the client that nothing has happened, and the client repeats the request.
            The TOS stays as it is, but setting one selects a pool of its own, in which `close` leaves no connection. #}
         # A request that must not run twice gets a new connection. No request follows one whose body may end early.
@@ -609,6 +604,11 @@ spec:
     _lookup-yaml:
       template: |
         {% call try_part(field=name) %}{{ returns(key[0] | fromyaml) }}{% endcall %}
+    _route-backend:
+      template: |
+        {# The operator's lines for the HTTP backend `wanted` of a route. #}
+        {{- hook("route-backend", variables={"backend": {"name": wanted.name, "namespace": wanted | dig("namespace"),
+            "service": wanted | dig("service"), "port": wanted | dig("port")}}) -}}
     _route-policy-status:
       template: |
         {% do translate("haptic_policy_status", {"metadata": select_keys(item.metadata, ["namespace", "name"]),
@@ -749,6 +749,7 @@ spec:
             {% set wanted = used.backend %}
             {% set own_rules %}
               {% if wanted | dig("kind") != "tcp" %}
+                {%- include "_route-backend" %}
                 {{- hook("ingress-backend-lines", variables={"item": item, "backend": wanted}) }}
                 {%- with backend = wanted %}{% include "ingress-backend-rules" %}{% endwith %}
               {% endif %}
@@ -781,7 +782,7 @@ spec:
         {% macro declare_route(route, on_error="close") %}
           {% set support | trim %}{% if annotation_vocabularies is defined %}policies{% else %}{% include "_route-support" ignore missing %}{% endif %}{% endset %}
           {% for arguments, keys in translate("haptic_route", {"route": dict(route, checks=[]) if route.checks else route, "checks": route.checks or [],
-              "on_error": on_error, "encoder": {"normalize_paths": normalize_paths is true, "support": support or "backends", "format": "fragments"}}) %}
+              "on_error": on_error, "encoder": {"normalize_paths": normalize_paths is true, "support": support or "backends"}}) %}
             {% for map, key in keys %}{{ map_entry(map, key=key, **arguments) }}{% endfor %}
           {% endfor %}
         {% endmacro %}
@@ -792,13 +793,16 @@ spec:
             {% set body = caller %}
             {% call backend(name, from="haptic" if mode == "http" else "haptic-tcp", mode=mode, balance=balance,
                 hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}
-              {% set _own_texts = [body()] %}
-              {{ _own_texts[0] }}
+              {% set own_rules %}{% if mode == "http" %}{% with wanted = {"name": name} %}{% include "_route-backend" %}{% endwith %}{% endif %}{% endset %}
+              {% set _own_texts = [own_rules, body()] %}
+              {% if own_rules %}{{ own_rules }}{% endif +%}
+              {{ _own_texts[1] }}
               {% if mode == "http" %}{% include "_last-rules" %}{% endif %}
             {% endcall %}
           {% else %}
-            {% set own_rules, wanted = none, {"name": name, "namespace": service.namespace, "service": service.name, "port": service.port,
+            {% set wanted = {"name": name, "namespace": service.namespace, "service": service.name, "port": service.port,
                 "kind": "timed" if mode == "http" else mode, "balance": balance, "policy": {"protocol": protocol} if protocol else {}, "options": options or {}} %}
+            {% set own_rules %}{% if mode == "http" %}{% include "_route-backend" %}{% endif %}{% endset %}
             {% include "_backend" %}
           {% endif %}
         {% endmacro %}

@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: route-access
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   extraContext:
@@ -86,10 +83,6 @@ spec:
           groups coraza-req
           option var-prefix firewall
           timeout processing {{ agent.timeout | default("2s") }}
-        {% if not haproxy.at_least(3, 2) %}
-          timeout hello 2s
-          timeout idle 30s
-        {% endif %}
         {# coraza-spoa rejects a connection that announces frames of 64 KiB or more. The default is the size of a buffer. #}
         {% if max_header_bytes > 43008 %}
           max-frame-size 65532
@@ -170,13 +163,6 @@ spec:
             "body_bytes": result.body_bytes, "accepts_partial_body": result.accepts_partial_body, "sees_responses": result.sees_responses,
             "name": "plugin:" ~ check.plugin if check.kind == "plugin" else "jwt-or-oidc" if settings | dig("bearer") else check.kind,
             "headers": headers, "is_optional": check.on_failure == "allow"}}) }}
-    _spoe-path:
-      template: |
-        {# With `default-path config`, HAProxy stays in the directory of an SPOE file, which breaks all later relative paths. The
-           agent and the checks start HAProxy in the directory of haproxy.cfg. #}
-        {% if firewall_agents or emitted_anywhere("_request-checks") %}
-        default-path current
-        {% endif %}
     annotation-password:
       template: |
         {% set total = namespace(cost=0) %}
@@ -200,9 +186,16 @@ spec:
         {# Without `libc`, a new worker would reject requests until its first DNS response. #}
         {% for name, agent in firewall_agents | dictsort %}
         backend haptic-firewall-{{ name }} from haptic-tcp
-          mode {{ "spop" if haproxy.at_least(3, 2) else "tcp" }}
-          server agent {{ agent.address }} resolvers haptic init-addr libc,none{% if haproxy.at_least(3, 2) %} pool-low-conn 16{% endif +%}
+          mode spop
+          server agent {{ agent.address }} resolvers haptic init-addr libc,none pool-low-conn 16
         {% endfor %}
+    global/zz-haptic-spoe-path:
+      template: |
+        {# With `default-path config`, HAProxy stays in the directory of an SPOE file, which breaks all later relative paths. The
+           agent and the checks start HAProxy in the directory of haproxy.cfg. The name puts this after the operator's snippets. #}
+        {% if firewall_agents or emitted_anywhere("_request-checks") %}
+        default-path current
+        {% endif %}
     units/61-passwords:
       template: |
         {# The hashes that only crypt(3) can verify. Their user names are digests, which credentials.map refers to. #}

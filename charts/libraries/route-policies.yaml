@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: route-policies
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   files:
@@ -59,16 +56,7 @@ spec:
       template: |
         # A Service may have the pages for the backend's errors.
         http-response lua.replace_error if { var(txn.replaces_errors) -m found }
-        {% if haproxy.at_least(3, 2) %}
         http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if { var(txn.decision) -m beg reply= }
-        {% else %}
-        {# On this version, a reply of the engine also passes these rules. #}
-        {% set is_replaced %}{ var(txn.replaces_errors) -m found } { var(txn.decision) -m beg reply= }{% endset %}
-        http-response lua.haptic_send_page if {{ is_replaced }}
-        http-response lua.haptic_end_response if {{ is_replaced }}
-        # The backend haptic-metered has filters, so HAProxy 3.0 applies the client timeout to its tunnels.
-        http-response set-timeout client var(txn.tunnel_timeout) if { var(txn.tunnel_timeout) -m found }
-        {% endif %}
     _policy-waits:
       template: |
         {# The steps that the engine cannot do. The rules have no loop, so each object that may need a step has its own rules. #}
@@ -125,13 +113,8 @@ spec:
           groups {{ (["check"] + reviews) | words }}
           option var-prefix checks
           timeout processing 15s
-        {# From 3.2 on, a connection stalls if several large results arrive together. 3.0 needs pipelining to get past slow checks. #}
-        {% if haproxy.at_least(3, 2) %}
+        {# With pipelining, a connection stalls if several large results arrive together. #}
           no option pipelining
-        {% else %}
-          timeout hello 2s
-          timeout idle 30s
-        {% endif %}
           use-backend haptic-request-host
         {# The headers have the edits of the policy so far. Without `txn.check_body_bytes`, the body is omitted. #}
         spoe-message check
@@ -172,7 +155,7 @@ spec:
         http-response wait-for-body time 5s if { var(txn.filters),param(page) -m found }
         http-response set-var(txn.page) res.body if { var(txn.filters),param(page) -m found } { internal.htx.has_eom }
         http-response set-var-fmt(txn.head) '%[status] %[var(txn.address)] %[internal.htx.has_eom]'
-        {# HAProxy 3.0 percent-encodes the line breaks of an lf-string. #}
+        {# The request engine decodes percent-escapes in these headers. #}
         http-response set-var(txn.headers) res.hdrs,regsub(%,%25,g)
         http-response return status 200 content-type text/plain lf-string '%[var(txn.headers)]%[var(txn.page),base64]' hdr x-haptic-result '%[var(txn.head)]'
     backends/35-request-host:
@@ -180,8 +163,8 @@ spec:
         {# Without `pool-low-conn`, HAProxy reconnects for most calls when several frontends share the backend. #}
         {% if emitted_anywhere("_request-checks") %}
         backend haptic-request-host from haptic-tcp
-          mode {{ "spop" if haproxy.at_least(3, 2) else "tcp" }}
-          server host "${HAPTIC_REQUEST_SOCKET-unix@/nonexistent}"{% if haproxy.at_least(3, 2) %} pool-low-conn 16{% endif +%}
+          mode spop
+          server host "${HAPTIC_REQUEST_SOCKET-unix@/nonexistent}" pool-low-conn 16
         {% endif %}
     backends/92-haptic-policies:
       template: |
@@ -216,10 +199,6 @@ spec:
           {# With HTTP/2, an early response resets the upload, and HAProxy then drops a response that waits for a plugin. #}
           use-server internal if {{ is_rpc() }} !{ req.fhdr(expect) -m found }
           use-server internal-http1 if { var(txn.response_checks) -m found } !{ method GET HEAD OPTIONS } !{ var(txn.buffered) -m found }
-          {% if not haproxy.at_least(3, 2) %}
-          {# After 100 Continue over HTTP/2, HAProxy 3.0 loses the end of a response that has no length. #}
-          use-server internal-http1 if { req.fhdr(expect) -m found }
-          {% endif %}
           server internal {{ socket("metered") }} proto h2
           server internal-http1 {{ socket("metered") }} weight 0
           server upgrade {{ socket("upgrade") }} weight 0
@@ -301,10 +280,8 @@ spec:
         {% endif %}
     defaults/35-trailers:
       template: |
-        {# Some backends merge trailers into the headers, where a client could forge an identity. 3.0 has `filters/00-deny-trailers`. #}
-        {% if haproxy.at_least(3, 2) %}
+        {# Some backends merge trailers into the headers, where a client could forge an identity. #}
         option http-drop-request-trailers
-        {% endif %}
     filters/60-client-ca:
       template: |
         {% if emitted_anywhere("_client-cas") %}

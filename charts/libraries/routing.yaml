@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: routing
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -32,7 +29,7 @@ spec:
         end)
     haptic-pages.lua:
       template: |
-        -- Sends the error pages that rules cannot: from `tcp-response`, and on HAProxy 3.0 those with arbitrary bytes.
+        -- Sends an error page from `tcp-response`, which rules cannot do.
         --
         -- `txn:done(reply)` evaluates the `http-after-response` rules, and a script that they start cannot run in the busy Lua context.
         -- A stream has one context for `lua-load`, which this file needs, and another for `lua-load-per-thread`, which such scripts need.
@@ -54,13 +51,8 @@ spec:
           txn:done(reply)
         end)
 
-        core.register_action("haptic_send_page", { "http-res" }, function(txn)
-          local page = txn.c:b64dec(txn:get_var("txn.error_page") or "")
-          txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = page or "" }))
-        end)
-
         -- If a user's script does start in the busy context, HAProxy loses the result of `txn:done`, continues the response, and crashes.
-        core.register_action("haptic_end_response", { "tcp-res", "http-res" }, function() return act.ABORT end)
+        core.register_action("haptic_end_response", { "tcp-res" }, function() return act.ABORT end)
     request-engine.lua:
       template: |
         -- Connects HAProxy to the request engine, which the agent provides. The engine cannot wait, so it returns each wait.
@@ -78,7 +70,6 @@ spec:
         local SCAN_INTERVAL_MS = 2000
 
         local module = assert(package.loadlib(MODULE, "luaopen_haptic_engine"))()
-        assert(module.start_interface_3, "the request engine belongs to an earlier release of haptic")
         --[[ The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
         {% for name in ["path-exact", "path-prefix-exact", "path-prefix", "host-default", "path-regex", "path-regex-targets",
             "decoded-hosts", "closed-namespaces", "closed-paths", "listeners", "routes", "shared-domains", "shared-hosts",
@@ -98,7 +89,7 @@ spec:
 
         local waits, mirrors_in_flight = {}, {}
 
-        -- Without the yield, the expired timer would stay on HAProxy 3.0, and a later wait-for-body would respond with 408.
+        -- The yield clears the expired timer, at which a later wait-for-body could respond with 408.
         function waits.sleep(milliseconds)
           core.msleep(milliseconds)
           core.yield()
@@ -152,16 +143,6 @@ spec:
 
         core.register_action("set_reply_status", { "http-after-res" }, function(txn)
           txn.http:res_set_status(tonumber(txn:get_var("txn.decision"):match("%d+")))
-        end)
-
-        -- Sends a body on HAProxy 3.0, whose rules would percent-encode its line breaks.
-        core.register_service("reply", "http", function(applet)
-          local body = applet.c:b64dec(applet:get_var("txn.reply"))
-          applet:set_status(200)
-          applet:add_header("content-length", tostring(body:len()))
-          applet:add_header("content-type", "text/plain")
-          applet:start_response()
-          if applet.method ~= "HEAD" then applet:send(body) end
         end)
     route-deadlines.lua:
       template: |
@@ -298,10 +279,7 @@ spec:
         http-request wait-for-body time {{ tunnel_timeout }} at-least 1 if { var(txn.waits) -m str body }
         http-request lua.decide if { var(txn.waits) -m str body }
         # The edits of the response. If the action fails, so does the rule after it, and with that the response.
-        {% if not haproxy.at_least(3, 2) %}
-        {# Moves the header to the end. Otherwise the order would show whether a reply has replaced another response. #}
-        http-after-response set-header content-type %[res.fhdr(content-type)] if { var(txn.decision) -m beg reply= } { res.fhdr(content-type) -m found }
-        {% elif haproxy.at_least(3, 4) %}
+        {% if haproxy.at_least(3, 4) %}
         http-after-response del-headers-bin var(txn.edits),bytes(1024) if { var(txn.edits),length gt 1024 }
         http-after-response add-headers-bin var(txn.edits),bytes(1280) if { var(txn.edits),length gt 1024 }
         {% endif %}
@@ -351,9 +329,6 @@ spec:
         http-request deny deny_status {{ status }} if { var(txn.decision) -m beg page={{ status }} }
           {% endif %}
         {% endfor %}
-        {% if not haproxy.at_least(3, 2) %}
-        http-request use-service lua.reply if { var(txn.reply) -m found }
-        {% endif %}
         http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
         http-request deny deny_status 500 unless { var(txn.decision) -m beg {{ continues | words }} }
         # The edits of the request.
@@ -404,8 +379,7 @@ spec:
             "has_trusted_proxies": trusted_proxies | length > 0, "has_credentials": annotation_vocabularies is defined,
             "relays_forwarded_host": has_nginx and nginx_defaults.forwarded_host is true,
             "restores_nginx_paths": not has_nginx or nginx_defaults.original_path is not false,
-            "forwards_trailers": annotation_vocabularies is defined and not haproxy.at_least(3, 2),
-            "has_header_blocks": haproxy.at_least(3, 4), "stages": stages} | tojson | replace("]=", "]\\u003d") -}}
+            "forwards_trailers": false, "has_header_blocks": haproxy.at_least(3, 4), "stages": stages} | tojson | replace("]=", "]\\u003d") -}}
         {# The networks are in a map, so that changing them needs no reload. #}
         {% for network in trusted_proxies | unique %}{{ map_entry("haptic-trusted-proxies.map", key=network, value="1") }}{% endfor %}
     _engine-stage:
@@ -510,7 +484,6 @@ spec:
         http-request set-header x-haptic-internal {% for _, sample, _ in fields %}%[{{ sample }}]{% if not loop.last %}|{% endif %}{% endfor +%}
         http-request del-header x-haptic-target
         http-request add-header x-haptic-target %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 } { var(txn.sent_target),length le 8192 }
-        {% include "_short-bodies" %}
         {% if compression.enabled %}
         # The other side compresses, because it knows the route's backend.
         filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
@@ -552,14 +525,6 @@ spec:
         tcp-request content set-var(txn.host) {{ host | literal }}
         tcp-request content lua.find_route
         {% endmacro %}
-    _short-bodies:
-      template: |
-        {# An HTTP/2 client can end its stream before the announced length. HAProxy 3.0 then keeps the HTTP/1 connection, on which the
-           server reads the next request as the rest of the body. #}
-        {% if not haproxy.at_least(3, 2) %}
-        # No request follows one whose body may end early.
-        http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
-        {% endif %}
     backends/30-routing:
       template: |
         {% for name, code, text in [["haptic-invalid", 500, "invalid"], ["haptic-unavailable", 503, "unavailable"]] %}
@@ -583,17 +548,16 @@ spec:
         {% from "_routing-hops" import enter_hop, is_rpc, leave_hop, outlast_attempts, parameter, socket, wait_for_small_body %}
         {% set has_policies = annotation_vocabularies is defined %}
         {% set retried = "var(txn.backend),map_str(" ~ map_file("retried-backends.map") ~ ")" %}
+        {% if has_policies %}
         frontend haptic-hops from haptic
-          # The other side of haptic-metered for upgrades. With a filter, HAProxy 3.0 would ignore their timeout.
-          # Only a worker of release 0.4.0 uses the socket `kept`, while it stops.
-          {% for name in ["kept"] + (["upgrade"] if has_policies else []) %}
-          {{ bind("haptic-hops", address=socket(name), name=name) }}
-          {% endfor %}
+          # The other side of haptic-metered for upgrades, whose tunnels need no filter.
+          {{ bind("haptic-hops", address=socket("upgrade"), name="upgrade") }}
           {{ leave_hop() }}
           http-request set-uri %[pathq]
           {% include "routed/99-nearby" ignore missing %}
           use_backend %[var(txn.backend)]
           default_backend haptic-default
+        {% endif %}
 
         backend haptic-timed from haptic
           # The other side responds with 425 to have the request sent again. It counts the attempts, and waits between them.
@@ -704,9 +668,7 @@ spec:
     global/00-routing:
       template: |
         {# HAProxy warns unless this is set before a script loads. The value is its default, and later snippets may change it. #}
-        .if version_atleast(3.1)
         tune.lua.bool-sample-conversion pre-3.1-bug
-        .endif
     global/01-http-client:
       template: |
         {# After its timeout, the client would send a mirrored request again. #}
@@ -714,17 +676,13 @@ spec:
     global/01-rule-yields:
       template: |
         {# By default, HAProxy pauses a request after 50 rules. If a script has slept before, the worker then loops until its watchdog
-           aborts it. HAProxy 3.0 never pauses. #}
-        {% if haproxy.at_least(3, 2) %}
+           aborts it. #}
         tune.max-rules-at-once 100000
-        {% endif %}
     global/90-routing:
       template: |
         lua-load-per-thread general/request-engine.lua
         lua-load-per-thread general/route-deadlines.lua
-        {% if haproxy.at_least(3, 2) %}
         lua-load-per-thread general/haptic-await.lua
-        {% endif %}
         lua-load general/haptic-pages.lua
         set-var proc.mirror_token uuid
         {# During a reload, either worker may accept a request that the other has sent to a local socket. #}
@@ -776,10 +734,6 @@ spec:
       template: |
         {# Marks a socket or listener that has wildcard host names, so that the others never call Lua for them. #}
         {{ map_entry(item[0], key=[item[1], "|/"], value="?") }}
-    units/00-address-pages:
-      template: |
-        {# Announces that the request engine reads the pages of long address lists. #}
-        {{ emit("_address-pages") }}
     units/90-routing-wildcards:
       template: |
         {{ render_each("routing-wildcards", collected_keys("routing-wildcards")) }}

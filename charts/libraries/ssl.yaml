@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: ssl
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -28,7 +25,7 @@ spec:
     fallback_certificate: true
     minimum_tls_version: TLSv1.2
     tls_ciphers: []
-    legacy_tls_ciphers: null
+    legacy_tls_ciphers: false
     tls_ciphersuites: []
     alpn: h2,http/1.1
     http3:
@@ -73,7 +70,7 @@ spec:
         type: string
         pattern: ^(?:(?:ECDHE-ECDSA|ECDHE-RSA|DHE-RSA)-CHACHA20-POLY1305|(?:(?:ECDHE-ECDSA|ECDHE-RSA|DHE-RSA)-)?AES(?:128(?:-GCM-SHA256|-SHA256|-SHA)|256(?:-GCM-SHA384|-SHA384|-SHA256|-SHA)))$
     legacy_tls_ciphers:
-      description: Makes an empty `tls_ciphers` mean OpenSSL's default, with a warning. An upgrade from 0.2.0 starts with `true`.
+      description: Makes an empty `tls_ciphers` mean OpenSSL's default, with a warning.
       type: boolean
       nullable: true
     tls_ciphersuites:
@@ -108,11 +105,12 @@ spec:
         {% set hosts = map_file("tls-hosts.map") %}
         frontend tls from haptic-tcp
           {% for port in result_of(ports_of, "https", https_port) %}
-          {{ bind("tls", port, address=bind_address, dual_stack=true) }}
+          {{ bind("tls", port, address=bind_address, dual_stack=true, options=bind_options.tcp) }}
           {% endfor %}
           {% include "frontend/00-accept-proxy" %}
           {{ log_connections([["host", "var(sess.sni),bytes(0,256)", "text"], ["backend", "%b", "word"]]) }}
           tcp-request inspect-delay {{ request_timeout }}
+          {{ hook("frontend-tcp") }}
           tcp-request content reject unless { req.ssl_hello_type 1 }
           tcp-request content set-var(sess.sni) req.ssl_sni,lower
           tcp-request content set-var(sess.parent) var(sess.sni),field(2,.,0)
@@ -154,15 +152,16 @@ spec:
         {% endif %}
         frontend https from haptic
           {% if tls_passthrough %}
-          {{ bind("https", address=inner, accept_proxy=true, alpn=alpn, **tls) }}
+          {{ bind("https", address=inner, accept_proxy=true, alpn=alpn, options=bind_options.tls, **tls) }}
           {% else %}
           {% for port in result_of(ports_of, "https", https_port) %}
-          {{ bind("https", port, address=bind_address, dual_stack=true, alpn=alpn, **tls) }}
+          {{ bind("https", port, address=bind_address, dual_stack=true, alpn=alpn, options=bind_options.tcp ~ " " ~ bind_options.tls, **tls) }}
           {% endfor %}
           {% endif %}
           {% if http3.enabled %}
           {% for port in result_of(ports_of, "http3", https_port, "UDP") %}
-          {{ bind("https", port, address=bind_address, dual_stack=true, quic=true, name="quic", alpn="h3", **tls) }}
+          {{ bind("https", port, address=bind_address, dual_stack=true, quic=true, name="quic", alpn="h3",
+              options=bind_options.quic ~ " " ~ bind_options.tls, **tls) }}
           {% endfor %}
           http-after-response set-header Alt-Svc 'h3=":{{ public_https_port }}"; ma=86400'
           {% endif %}
@@ -176,9 +175,9 @@ spec:
       template: |
         {% if tls_ciphers %}
         ssl-default-bind-ciphers {{ tls_ciphers | join(":") }}
-        {% elif legacy_tls_ciphers or legacy_tls_ciphers is none and installation.upgraded %}
-        {{ warn("TLS 1.2 clients may use ciphers with CBC or without forward secrecy, as they could before release 0.3.0",
-            hint="set extraContext.legacy_tls_ciphers to false, or list the ciphers that old clients need in tls_ciphers") }}
+        {% elif legacy_tls_ciphers %}
+        {{ warn("TLS 1.2 clients may use ciphers with CBC or without forward secrecy",
+            hint="remove extraContext.legacy_tls_ciphers, or list the ciphers that old clients need in tls_ciphers") }}
         {% elif minimum_tls_version >= "TLSv1.2" %}
         {# The older versions of TLS have none of these. #}
         ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20

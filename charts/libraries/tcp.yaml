@@ -3,9 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: tcp
-  annotations:
-    haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -71,9 +68,10 @@ spec:
         {% set ports.used = ports.used + [entry.port] %}
         frontend tcp:{{ name }} from haptic-tcp
           {% for port in result_of(ports_of, name, entry.port) %}
-          {{ bind("tcp:" ~ name, port, address=bind_address, dual_stack=true) }}
+          {{ bind("tcp:" ~ name, port, address=bind_address, dual_stack=true, options=bind_options.tcp) }}
           {% endfor %}
           {% include "frontend/00-accept-proxy" %}
           {{ log_connections([["namespace", entry.namespace, "word"], ["service", entry.service, "word"]]) }}
+          {{ hook("frontend-tcp") }}
           default_backend tcp-service:{{ name }}
         {% endfor %}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the path of a working HAProxy 3.0 or later, and installs one if there is none.
+# Prints the path of a working HAProxy 3.2 or later, which the bundled libraries need, and installs one if there is none.
 # Progress goes to standard error.
 #
 # usage: find-haproxy.sh
@@ -14,8 +14,8 @@ is_binary() { [ -x "$1" ] && [ "$(head -c 4 "$1")" = $'\x7fELF' ]; }
 
 recent_enough() {
   local version
-  version=$("$1" -v 2>/dev/null | sed -n '1s/^HAProxy version \([0-9]*\)\..*/\1/p')
-  [ "${version:-0}" -ge 3 ]
+  version=$("$1" -v 2>/dev/null | sed -n '1s/^HAProxy version \([0-9]*\.[0-9]*\).*/\1/p')
+  printf '3.2\n%s\n' "${version:-0}" | sort -C -V
 }
 
 # Starts the binary and sends it a request, because printing a version does not show that it works.
@@ -58,6 +58,6 @@ pick() {
 }
 
 pick && exit 0
-echo "no working HAProxy 3.0 or later found; installing one" >&2
+echo "no working HAProxy 3.2 or later found; installing one" >&2
 "$HERE/install/haproxies.sh" "${INSTALLED%/bin}" >&2
 pick || { echo "error: the installed HAProxy does not respond to requests: try $INSTALLED/haproxy-3.4 -v" >&2; exit 1; }

@@ -3,7 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: annotations
-  annotations: {haptic.rs/library-edition: v3, haptic.rs/engine-interface: "3"}
 spec:
   revision: "1"
   requires: {libraries: [base, ingress, routing, route-policies, route-access, route-rules, annotation-routes], plugins: [routes]}

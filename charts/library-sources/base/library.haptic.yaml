@@ -2,12 +2,14 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: base
-  annotations: {haptic.rs/library-edition: v3, haptic.rs/engine-interface: "3"}
 spec:
   revision: "1"
+  # On HAProxy 3.0, a late trailer passes access control, and gRPC channels hang.
+  minHAProxyVersion: "3.2"
   # Each key is a variable in every template. Override it in spec.extraContext of the HAProxyTemplateConfig.
   extraContext:
     bind_address: ""
+    bind_options: {tcp: "", tls: "", quic: ""}
     http_port: 8080
     max_connections: 0
     threads: 0
@@ -54,6 +56,13 @@ spec:
       description: The listen address. Empty means all IPv4 and IPv6 addresses.
       type: string
       nullable: true
+    bind_options:
+      description: Further keywords for the `bind` lines that take traffic, in HAProxy's syntax. Those that haptic sets come later and win.
+      type: object
+      properties:
+        tcp: {description: "For every TCP socket, such as `defer-accept backlog 8192`.", type: string, pattern: &options "^[ -\"%-~]*$"}
+        tls: {description: "For every socket that terminates TLS, also with QUIC, such as `curves X25519`.", type: string, pattern: *options}
+        quic: {description: "For every QUIC socket, such as `quic-cc-algo bbr`.", type: string, pattern: *options}
     http_port: {description: The HTTP port., type: integer, minimum: 1, maximum: 65535}
     max_connections:
       description: The connection limit of one HAProxy pod. With 0, the agent derives it from the memory limit.

@@ -4,7 +4,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: gateway
-  annotations: {haptic.rs/library-edition: v3, haptic.rs/engine-interface: "3"}
 spec:
   revision: "1"
   requires: {libraries: [base, ingress, routing, gateway-listeners, gateway-routes], plugins: [gateway-api]}

@@ -3,7 +3,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: ingress-nginx
-  annotations: {haptic.rs/library-edition: v3, haptic.rs/engine-interface: "3"}
 spec:
   revision: "1"
   requires: {libraries: [annotations]}

@@ -2,7 +2,6 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: ssl
-  annotations: {haptic.rs/library-edition: v3, haptic.rs/engine-interface: "3"}
 spec:
   revision: "1"
   requires: {libraries: [base]}
@@ -23,7 +22,7 @@ spec:
     fallback_certificate: true
     minimum_tls_version: TLSv1.2
     tls_ciphers: []
-    legacy_tls_ciphers: null
+    legacy_tls_ciphers: false
     tls_ciphersuites: []
     alpn: h2,http/1.1
     http3:
@@ -53,7 +52,7 @@ spec:
         type: string
         pattern: "^(?:(?:ECDHE-ECDSA|ECDHE-RSA|DHE-RSA)-CHACHA20-POLY1305|(?:(?:ECDHE-ECDSA|ECDHE-RSA|DHE-RSA)-)?AES(?:128(?:-GCM-SHA256|-SHA256|-SHA)|256(?:-GCM-SHA384|-SHA384|-SHA256|-SHA)))$"
     legacy_tls_ciphers:
-      description: Makes an empty `tls_ciphers` mean OpenSSL's default, with a warning. An upgrade from 0.2.0 starts with `true`.
+      description: Makes an empty `tls_ciphers` mean OpenSSL's default, with a warning.
       type: boolean
       nullable: true
     tls_ciphersuites:

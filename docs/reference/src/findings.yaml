@@ -109,6 +109,9 @@
         A route responds with 403, because haptic [cannot enforce](../routing/access-control.md#failures) its access control, or because its
         [declaration](routes.md) is invalid. A closed canary gets no requests. A failed route can also close others of its namespace.
       fix: Fix the cause in the message, or the object's other findings. The route then opens by itself.
+    RouteUnprotected:
+      cause: A route asks for access control that haptic cannot enforce, and is open because `unenforced_access_control` is `serve`.
+      fix: Load a library that enforces it, or remove that setting, which closes the route.
     TargetNotServed:
       cause: A RoutePolicy has no effect on a target, because that belongs to another controller or is not served.
       fix: Check the target's class, parents and status.

@@ -11,7 +11,6 @@ use haptic_command::{
     output::{self, OutputOption},
 };
 use haptic_haproxy::{
-    engine::EngineFailure,
     plan::{Baseline, Diff, Inventory, diff},
     runtime::describe,
 };
@@ -30,8 +29,8 @@ pub(crate) struct DiffOptions {
     state: Option<PathBuf>,
     #[command(flatten)]
     haproxy: HaproxyChoice,
-    /// Target HAProxy version, e.g. 3.0 [default: the version of the running or installed HAProxy]
-    #[arg(long, value_name = "MAJOR.MINOR", value_parser = minor_version)]
+    /// Target HAProxy version, e.g. 3.2 [default: the version of the running or installed HAProxy]
+    #[arg(long, value_name = "MAJOR.MINOR")]
     haproxy_version: Option<MinorVersion>,
     #[command(flatten)]
     output: OutputOption,
@@ -43,8 +42,6 @@ struct Running {
     haproxy: Option<MinorVersion>,
     pending_deletes: BTreeSet<String>,
     reload_pending: bool,
-    /// Why the running HAProxy cannot load the request engine, or its newest interface.
-    engine_failure: Option<EngineFailure>,
 }
 
 // === impl DiffOptions ===
@@ -60,16 +57,10 @@ impl DiffOptions {
             Some(known) => known,
             None => self.haproxy.find()?.minor,
         };
-        let running_failure = running.as_ref().map(|running| running.engine_failure.clone());
-        // With a target version, the installed HAProxy says nothing about the target.
-        let installed_failure = || self.haproxy_version.is_none().then(|| self.haproxy.engine_failure())?;
-        let engine_failure = || running_failure.clone().unwrap_or_else(installed_failure);
-        let next = self.manifests.render(haproxy, &engine_failure)?;
+        let next = self.manifests.render(haproxy)?;
         let running = match running {
             Some(running) => Ok(running),
-            None => {
-                Manifests::new(self.from.clone()).render(haproxy, &engine_failure)?.map(|rendered| loaded(&rendered))
-            }
+            None => Manifests::new(self.from.clone()).render(haproxy)?.map(|rendered| loaded(&rendered)),
         };
         let (next, running) = match (next, running) {
             (Ok(next), Ok(running)) => (next, running),
@@ -85,7 +76,6 @@ impl DiffOptions {
             reload_pending: running.reload_pending,
             // Only needed for operations that run in place while a reload is pending, which are not printed.
             pending: None,
-            deletes_crt_list_entries: true,
         };
         let difference = diff(&next.plan, &next.files, &baseline);
         let report = if self.output.is_json() {
@@ -112,7 +102,6 @@ fn loaded(rendered: &Rendered) -> Running {
     };
     Running {
         plan: Some(Plan::clone(&rendered.plan)),
-        engine_failure: None,
         inventory: Inventory {
             maps: files_with_kind(FileKind::Map),
             patterns: files_with_kind(FileKind::General),
@@ -133,7 +122,6 @@ async fn running(state: &std::path::Path) -> anyhow::Result<Running> {
         .state(true)
         .await
         .context("no `haptic run` responds; start it with this --state, or use --from")?;
-    let engine_failure = haptic_stages::engine::failure(&response);
     let plan = response.plan.map(serde_json::from_value::<Plan>).transpose();
     let inventory = response.inventory;
     Ok(Running {
@@ -149,7 +137,6 @@ async fn running(state: &std::path::Path) -> anyhow::Result<Running> {
         haproxy: response.haproxy.map(|haproxy| haproxy.minor),
         pending_deletes: response.pending_deletes.into_iter().collect(),
         reload_pending: response.reload_pending,
-        engine_failure,
     })
 }
 
@@ -181,11 +168,4 @@ fn json(difference: &Diff, findings: &[Finding]) -> serde_json::Value {
         "removedFiles": difference.removed_files,
         "findings": findings,
     })
-}
-
-fn minor_version(text: &str) -> Result<MinorVersion, String> {
-    let numbers = text
-        .split_once('.')
-        .and_then(|(major, minor)| Some(MinorVersion::new(major.parse().ok()?, minor.parse().ok()?)));
-    numbers.ok_or_else(|| "expected MAJOR.MINOR, e.g. 3.4".to_owned())
 }

@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use haptic_command::builtin::{self, BuiltinModules};
-use haptic_editions::BundledLibrary;
+use haptic_config::BundledLibrary;
 use haptic_haproxy::engine::EngineModule;
 use haptic_plugin_host::EmbeddedModule;
 

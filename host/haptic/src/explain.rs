@@ -61,7 +61,7 @@ impl ExplainOptions {
         let request = RouteQuery::new(host, path).with(method, client, self.header.iter().map(String::as_str))?;
         let binary = self.haproxy.find()?;
         let minor = binary.minor;
-        let loaded = self.manifests.load_for(&|| self.haproxy.engine_failure())?.map_err(NegativeResult::from)?;
+        let loaded = self.manifests.load()?.map_err(NegativeResult::from)?;
         let (rendered, prepared) = loaded.render(minor)?.map_err(NegativeResult::from)?;
         let snapshot = prepared.store.snapshot();
         let explained = Explainer {

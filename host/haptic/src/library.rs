@@ -5,10 +5,13 @@ use std::{
     process::ExitCode,
 };
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Subcommand;
-use haptic_command::{failure::NegativeResult, output::OutputOption};
-use haptic_editions::{BUNDLED_LIBRARIES, BundledLibrary, snippet_to_override};
+use haptic_command::{
+    failure::NegativeResult,
+    output::{self, OutputOption},
+};
+use haptic_config::{Access, BUNDLED_LIBRARIES, BundledLibrary};
 use haptic_plugin_testing::manifest::check_name;
 use haptic_store::{DirectorySource, LIBRARY_MANIFEST, library_manifest};
 use serde_json::json;
@@ -27,11 +30,11 @@ pub(crate) enum LibraryCommand {
     },
     /// List the bundled libraries
     List(OutputOption),
-    /// Print the manifest of a bundled library, or one of its snippets
+    /// Print the manifest of a bundled library, in which private snippets are marked, or one of its snippets
     Show {
         /// Name of the library
         name: String,
-        /// Print only this snippet, from the edition that an override of it selects
+        /// Print only this snippet
         #[arg(long, value_name = "NAME")]
         snippet: Option<String>,
         #[command(flatten)]
@@ -75,31 +78,40 @@ impl LibraryCommand {
                 output.print(&json!({ "libraries": libraries }), || text)?;
             }
             Self::Show { name, snippet: None, output } => {
-                let text = find(&name)?.text();
-                output.print(&haptic_store::parse_yaml(text)?, || text.to_owned())?;
+                let text = find(&name)?.export();
+                output.print(&haptic_store::parse_yaml(&text)?, || text)?;
             }
-            Self::Show { name, snippet: Some(snippet), output } => {
-                let snippets = &find(&name)?.spec().template_snippets;
-                let text = snippet_to_override(find(&name)?, &snippet).with_context(|| {
-                    let known: Vec<_> =
-                        snippets.keys().map(String::as_str).filter(|name| !name.starts_with('_')).collect();
-                    format!("the library {name} has no snippet `{snippet}`; use one of {}", known.join(", "))
-                })?;
-                output.print(&json!({ "name": snippet, "template": text }), || text.to_owned())?;
-            }
+            Self::Show { name, snippet: Some(snippet), output } => show_snippet(find(&name)?, &snippet, output)?,
             Self::Pack { directory, output } => pack(&directory, output)?,
             Self::Export { directory, names, output } => {
                 names.iter().try_for_each(|name| find(name).map(drop))?;
                 let is_wanted =
                     |library: &&BundledLibrary| names.is_empty() || names.contains(&library.name.to_owned());
                 let wanted = BUNDLED_LIBRARIES.iter().filter(is_wanted);
-                let files: Vec<_> = wanted.map(|library| (format!("{}.yaml", library.name), library.text())).collect();
+                let files: Vec<_> =
+                    wanted.map(|library| (format!("{}.yaml", library.name), library.export())).collect();
+                let files: Vec<_> = files.iter().map(|(path, text)| (path, text.as_str())).collect();
                 let written = init::create_files(&directory, &files)?;
                 output.print(&json!({ "written": written }), || init::list_written(&written))?;
             }
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+fn show_snippet(library: &BundledLibrary, name: &str, output: OutputOption) -> anyhow::Result<()> {
+    let Some(text) = library.snippet(name) else {
+        let names = library.spec().template_snippets.keys().map(String::as_str);
+        let known: Vec<_> = names.filter(|name| !name.starts_with('_')).collect();
+        bail!("the library {} has no snippet `{name}`; use one of {}", library.name, known.join(", "));
+    };
+
+    let access = Access::for_snippet(name);
+    if let Some(note) = access.note().filter(|_| !output.is_json()) {
+        output::print_error(&format!("{note} See `haptic docs templates#private-snippets`.\n"));
+    }
+    let result = json!({ "name": name, "template": text, "private": access == Access::Private });
+    output.print(&result, || text.to_owned())
 }
 
 fn create(directory: &Path, output: OutputOption) -> anyhow::Result<()> {

@@ -63,10 +63,7 @@ impl RenderOptions {
         let minor = binary.minor;
         let adjust =
             |candidate: &mut Candidate| candidate.templates.write_access.installation.standalone = !self.cluster;
-        let (rendered, prepared) = self
-            .manifests
-            .render_with(minor, &|| self.haproxy.engine_failure(), adjust)?
-            .map_err(NegativeResult::from)?;
+        let (rendered, prepared) = self.manifests.render_with(minor, adjust)?.map_err(NegativeResult::from)?;
         let code = offline::report(&rendered.findings);
         let (mut result, text) = if self.routes { route_list(&rendered, &prepared)? } else { self.select(&rendered)? };
         result["findings"] = json!(rendered.findings);

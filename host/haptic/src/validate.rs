@@ -16,6 +16,7 @@ use haptic_explain::{RouteList, RouteTracer};
 use haptic_model::{Finding, FindingCode, Severity};
 use haptic_pipeline::{
     config_check::Cancellation,
+    load_gate::check_haproxy,
     validation_tests::{TestResults, TestRun, TestSelection, request::Requests},
 };
 
@@ -73,7 +74,7 @@ enum RequestMode {
 
 impl ValidateOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let (results, findings, closed_routes) = match self.manifests.load_for(&|| self.haproxy.engine_failure())? {
+        let (results, findings, closed_routes) = match self.manifests.load()? {
             Ok(loaded) => self.validate(&loaded)?,
             Err(findings) => (report::none(), findings, None),
         };
@@ -102,7 +103,8 @@ impl ValidateOptions {
         let (binary, checkers) = self.haproxy.checkers()?;
         let haproxy = binary.minor;
         let loader = offline::plugin_loader()?;
-        let mut prepared = match loaded.prepare(&loader) {
+        let prepared = check_haproxy(&loaded.candidate, haproxy, &checkers).and_then(|()| loaded.prepare(&loader));
+        let mut prepared = match prepared {
             Ok(prepared) => prepared,
             Err(findings) => return Ok((report::none(), offline::merged(loaded.findings.clone(), findings), None)),
         };

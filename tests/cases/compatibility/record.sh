@@ -62,24 +62,12 @@ list_routes() {
   routes controller-webhook host/controller/controller/src/cluster/webhook/handler.rs
 }
 
-# Prints the pages, the short topics that `haptic docs` accepts, and the pointers in the shipped sources.
-list_manual() {
-  local pages pointer='haptic docs \K[\w/#.-]*[a-z][\w/#-]*|\b(\w[\w-]*/)*docs/[\w/-]+\.md(#[\w-]+)?'
-  pages=$(git -C "$checkout" ls-tree -r --name-only "$release" | grep -v '^docs/reference/src/' |
-    grep -E '^(docs/.*|SECURITY|(charts/haptic/|wit/|plugins/([^/]+/){0,2})?README)\.md$')
-  echo "$pages"
-  grep -E '^(docs|plugins/[^/]+)/' <<<"$pages" | sed -E 's/(\/README)?\.md$//; s/.*\///' | grep -vx docs | sort | uniq -u
-  git -C "$checkout" grep -hoP "$pointer" "$release" -- host plugins sdk charts \
-    ':!*.md' ':!*/tests/*' ':!*/tests.rs' ':!*/cases/*' ':!host/haptic/src/docs/topics.rs'
-}
-
 record_names() {
   local list
   # No command of the release lists these names, so they come from its sources and its manual.
   list_conditions | add_names conditions.txt
   list_metrics | add_names metrics.txt
   list_routes | add_names routes.txt
-  list_manual | add_names manual.txt
 
   # The tests write the other lists, and check that the release has the routes and annotations.
   mkdir "$scratch/names"
@@ -117,7 +105,7 @@ record_state() {
   wait "$pid"
   $recorded || { echo "error: the change was not applied within 30 seconds" >&2 && exit 1; }
   mkdir state
-  cp -r "$scratch"/state/{agent,haproxy,status} state
+  cp -r "$scratch"/state/{agent,haproxy,retained,status} state
   # Machine code and the agent's own settings are specific to a machine.
   rm -f state/agent/modules/*.image state/haproxy/.agent.cfg
   find state -path '*/modules/*' -type f -exec ln -sfr request-plugin.wasm {} \;
@@ -135,7 +123,7 @@ record_route_list() {
 
 record_imported_site() {
   (cd "$inputs/own-configuration" && GREETING=hello "$binary" init "$scratch/edge" --from haproxy.cfg)
-  sed -i 's|server old .*|{{ service_servers("default/app", 80) }}|' "$scratch/edge/haproxy/haproxy.cfg.j2"
+  sed -i 's|server old .*|{{ service_servers("default/app", 80) }}|' "$scratch/edge/values.haptic.yaml"
   cp "$inputs/own-configuration/app.yaml" "$scratch/edge"
   mv "$scratch/edge" imported-site
 }
@@ -153,7 +141,7 @@ start_site() {
 }
 
 stop_site() {
-  jobs -p | xargs kill
+  jobs -pr | xargs kill
   wait
 }
 

@@ -30,12 +30,11 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         restores_nginx_paths: true,
         has_trusted_proxies: false,
         relays_forwarded_host: true,
-        forwards_trailers: true,
         stages: request_engine::StageSettings::default(),
     });
     let maps = &mut Maps { value, headers: headers.to_fields() };
     let target = target.as_bytes();
-    for listener in [None, Some(Listener { socket: "s", name: None, server_name: None })] {
+    for listener in [None, Some(Listener { socket: "s", server_name: None })] {
         let method = Some(&b"GET"[..]);
         let host = b"a.test";
         let headers = headers.clone();
@@ -113,10 +112,6 @@ impl Environment for Maps<'_> {
 
     fn is_moved_path(&mut self) -> Result<bool, Interrupt> {
         Ok(true)
-    }
-
-    fn has_trailers(&mut self) -> Result<bool, Interrupt> {
-        Ok(false)
     }
 
     fn count_connection(&mut self, _: &str) -> Result<u64, Interrupt> {

@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 37] = [
+const HOST_CRATES: [(&str, &[&str], &str); 36] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -88,26 +88,13 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
     ),
     ("haptic-util", &[], "the helpers have no domain knowledge, so that every crate can use them"),
     (
-        "haptic-editions",
-        &["haptic-api", "haptic-haproxy", "haptic-model", "haptic-render", "haptic-store"],
-        "compatibility with released libraries stays apart from the code that runs them",
-    ),
-    (
         "haptic-http-sources",
         &["haptic-api", "haptic-haproxy", "haptic-http", "haptic-render", "haptic-store"],
         "fetching content does not depend on how it is validated",
     ),
     (
         "haptic-config",
-        &[
-            "haptic-api",
-            "haptic-editions",
-            "haptic-haproxy",
-            "haptic-http-sources",
-            "haptic-model",
-            "haptic-render",
-            "haptic-store",
-        ],
+        &["haptic-api", "haptic-haproxy", "haptic-http-sources", "haptic-model", "haptic-render", "haptic-store"],
         "a candidate is built without loading a plugin or rendering",
     ),
     (
@@ -148,7 +135,6 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
             "haptic-agent-api",
             "haptic-api",
             "haptic-config",
-            "haptic-editions",
             "haptic-haproxy",
             "haptic-http-sources",
             "haptic-model",
@@ -186,7 +172,6 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
         "haptic-status",
         &[
             "haptic-config",
-            "haptic-editions",
             "haptic-plugin-loader",
             "haptic-api",
             "haptic-model",
@@ -222,7 +207,6 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
         &[
             "haptic-admission",
             "haptic-config",
-            "haptic-editions",
             "haptic-explain",
             "haptic-plugin-loader",
             "haptic-status",
@@ -247,7 +231,6 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
         "haptic-command",
         &[
             "haptic-config",
-            "haptic-editions",
             "haptic-http-sources",
             "haptic-plugin-loader",
             "haptic-api",
@@ -267,7 +250,6 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
         "haptic-migrate",
         &[
             "haptic-config",
-            "haptic-editions",
             "haptic-explain",
             "haptic-plugin-loader",
             "haptic-command",
@@ -302,7 +284,6 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
         "haptic",
         &[
             "haptic-config",
-            "haptic-editions",
             "haptic-explain",
             "haptic-command",
             "haptic-compare",

@@ -1,4 +1,4 @@
--- Sends the error pages that rules cannot: from `tcp-response`, and on HAProxy 3.0 those with arbitrary bytes.
+-- Sends an error page from `tcp-response`, which rules cannot do.
 --
 -- `txn:done(reply)` evaluates the `http-after-response` rules, and a script that they start cannot run in the busy Lua context.
 -- A stream has one context for `lua-load`, which this file needs, and another for `lua-load-per-thread`, which such scripts need.
@@ -20,10 +20,5 @@ core.register_action("haptic_send_502", { "tcp-res" }, function(txn)
   txn:done(reply)
 end)
 
-core.register_action("haptic_send_page", { "http-res" }, function(txn)
-  local page = txn.c:b64dec(txn:get_var("txn.error_page") or "")
-  txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = page or "" }))
-end)
-
 -- If a user's script does start in the busy context, HAProxy loses the result of `txn:done`, continues the response, and crashes.
-core.register_action("haptic_end_response", { "tcp-res", "http-res" }, function() return act.ABORT end)
+core.register_action("haptic_end_response", { "tcp-res" }, function() return act.ABORT end)

@@ -13,7 +13,6 @@ local LOST_BACKEND_MS = tonumber("{{ lost_backend_seconds | default(0) }}") * 10
 local SCAN_INTERVAL_MS = 2000
 
 local module = assert(package.loadlib(MODULE, "luaopen_haptic_engine"))()
-assert(module.start_interface_3, "the request engine belongs to an earlier release of haptic")
 --[[ The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
 {% for name in ["path-exact", "path-prefix-exact", "path-prefix", "host-default", "path-regex", "path-regex-targets",
     "decoded-hosts", "closed-namespaces", "closed-paths", "listeners", "routes", "shared-domains", "shared-hosts",
@@ -33,7 +32,7 @@ end
 
 local waits, mirrors_in_flight = {}, {}
 
--- Without the yield, the expired timer would stay on HAProxy 3.0, and a later wait-for-body would respond with 408.
+-- The yield clears the expired timer, at which a later wait-for-body could respond with 408.
 function waits.sleep(milliseconds)
   core.msleep(milliseconds)
   core.yield()
@@ -87,14 +86,4 @@ core.register_action("edit_response", { "http-after-res" }, engine.edit_response
 
 core.register_action("set_reply_status", { "http-after-res" }, function(txn)
   txn.http:res_set_status(tonumber(txn:get_var("txn.decision"):match("%d+")))
-end)
-
--- Sends a body on HAProxy 3.0, whose rules would percent-encode its line breaks.
-core.register_service("reply", "http", function(applet)
-  local body = applet.c:b64dec(applet:get_var("txn.reply"))
-  applet:set_status(200)
-  applet:add_header("content-length", tostring(body:len()))
-  applet:add_header("content-type", "text/plain")
-  applet:start_response()
-  if applet.method ~= "HEAD" then applet:send(body) end
 end)

@@ -7,7 +7,7 @@ use std::{
 };
 
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
-use haptic_editions::{BUNDLED_LIBRARIES, BundledLibrary};
+use haptic_config::BUNDLED_LIBRARIES;
 use haptic_model::{Finding, Severity, SourceLocation};
 use parking_lot::Mutex;
 
@@ -95,10 +95,7 @@ fn public_lines(text: &str) -> Vec<Option<String>> {
 impl ManifestLines {
     fn line(&mut self, location: &SourceLocation) -> Option<&str> {
         let lines = self.0.entry(location.file.to_string()).or_insert_with(|| {
-            let bundled = BUNDLED_LIBRARIES
-                .iter()
-                .flat_map(BundledLibrary::editions)
-                .find(|library| *library.file == *location.file);
+            let bundled = BUNDLED_LIBRARIES.iter().find(|library| *library.file == *location.file);
             let text = bundled.map(|library| library.text().to_owned());
             text.or_else(|| haptic_store::manifest_text(&location.file))
                 .map(|text| public_lines(&text))

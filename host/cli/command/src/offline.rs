@@ -19,8 +19,7 @@ use clap::Args;
 use haptic_config::{Candidate, ConfigCheckBudget, ConfigObjects};
 use haptic_haproxy::{
     config_check::{ConfigCheckLimits, ConfigChecker, Starter},
-    engine::EngineFailure,
-    version::{HaproxyBinary, Search, VersionError},
+    version::{HaproxyBinary, Search},
 };
 use haptic_http_sources::HttpSources;
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, traits::Now};
@@ -51,13 +50,10 @@ pub struct Manifests {
 
 #[derive(Args, Debug)]
 pub struct HaproxyChoice {
-    /// HAProxy binary [default: the one in PATH, or the newest in HAPTIC_HAPROXY_DIR]
+    /// HAProxy binary [default: 3.2 or newer in PATH, or else the newest in HAPTIC_HAPROXY_DIR or PATH]
     #[arg(long, value_name = "PATH")]
     haproxy: Option<PathBuf>,
 }
-
-/// A function that returns why HAProxy cannot load the request engine, or its newest interface.
-pub(crate) type EngineProbe<'a> = &'a dyn Fn() -> Option<EngineFailure>;
 
 /// The objects read from the directories, and the configuration built from them.
 pub struct Loaded {
@@ -94,12 +90,6 @@ impl Manifests {
 
     /// Reads the directories. Without a valid configuration, it returns the findings of all files.
     pub fn load(&self) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
-        self.load_for(&|| None)
-    }
-
-    /// Reads like [`Self::load`]. If the request engine is unavailable, it selects an edition of the libraries that
-    /// does not need it.
-    pub fn load_for(&self, engine_failure: EngineProbe<'_>) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
         let paths = [&self.paths[..], &self.standalone].concat();
         // Standard input may be a terminal, so it is read before the progress is shown.
         input::open(&paths);
@@ -108,7 +98,7 @@ impl Manifests {
         let mut findings = scan.findings;
         findings.extend(haptic_config::decode_errors(scan.objects.values()));
         let objects = ConfigObjects::select(scan.objects.values().cloned());
-        Ok(match objects.candidate_for(engine_failure) {
+        Ok(match objects.candidate() {
             // The configuration is probably in the invalid file, so reporting it as missing would mislead.
             Err(_) if objects.configs.is_empty() && findings.iter().any(is_invalid_manifest) => Err(findings),
             Ok(candidate) => Ok(Loaded { objects: scan.changes, candidate, findings }),
@@ -120,22 +110,17 @@ impl Manifests {
     ///
     /// An invalid or unreadable manifest fails the render. The output would lack its objects, while a controller keeps their last
     /// valid version.
-    pub fn render(
-        &self,
-        haproxy: MinorVersion,
-        engine_failure: EngineProbe<'_>,
-    ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
-        Ok(self.render_with(haproxy, engine_failure, |_| {})?.map(|(rendered, _)| rendered))
+    pub fn render(&self, haproxy: MinorVersion) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
+        Ok(self.render_with(haproxy, |_| {})?.map(|(rendered, _)| rendered))
     }
 
     /// Renders like [`Self::render`], after `adjust` has changed the configuration.
     pub fn render_with(
         &self,
         haproxy: MinorVersion,
-        engine_failure: EngineProbe<'_>,
         adjust: impl FnOnce(&mut Candidate),
     ) -> anyhow::Result<Result<(Rendered, Prepared), Vec<Finding>>> {
-        let rendered = match self.load_for(engine_failure)? {
+        let rendered = match self.load()? {
             Ok(mut loaded) => {
                 adjust(&mut loaded.candidate);
                 loaded.render(haproxy)?.map(|(rendered, prepared)| {
@@ -199,6 +184,10 @@ impl Loaded {
 
     /// Renders the valid objects with every validator, but without `haproxy -c`.
     pub fn render(&self, haproxy: MinorVersion) -> anyhow::Result<Result<(Rendered, Prepared), Vec<Finding>>> {
+        if let Err(errors) = self.candidate.check_haproxy_version(haproxy) {
+            return Ok(Err(merged(self.findings.clone(), errors)));
+        }
+
         let loader = plugin_loader()?;
         let prepared = self.prepare(&loader).map_err(|errors| merged(self.findings.clone(), errors));
         Ok(prepared.and_then(|mut prepared| {
@@ -265,27 +254,13 @@ impl HaproxyChoice {
         let directory = haproxy_directory();
         let search =
             Search { explicit: self.haproxy.as_deref(), search_path: path.as_deref(), directory: directory.as_deref() };
-        let found = HaproxyBinary::find(search).or_else(|error| {
-            // Distributions install HAProxy in /usr/sbin, which is not in an ordinary user's PATH on Debian.
-            let bins = path.iter().flat_map(env::split_paths).filter(|directory| directory.ends_with("bin"));
-            let sbins = env::join_paths(bins.map(|bin| bin.with_file_name("sbin"))).ok();
-            match HaproxyBinary::find(Search { search_path: sbins.as_deref(), directory: None, ..search }) {
-                Err(VersionError::NoneFound(_)) => Err(error),
-                found => found,
-            }
-        });
-        Ok(found?)
+        Ok(HaproxyBinary::find(search)?)
     }
 
     pub fn checkers(&self) -> anyhow::Result<(HaproxyBinary, ConfigCheckers)> {
         let binary = self.find()?;
         let checker = checker(&binary.path)?;
         Ok((binary, ConfigCheckers::new([checker])))
-    }
-
-    /// Returns why this HAProxy cannot load the request engine. A command that needs HAProxy reports a missing one.
-    pub fn engine_failure(&self) -> Option<EngineFailure> {
-        self.checkers().ok()?.1.engine_failure()
     }
 }
 

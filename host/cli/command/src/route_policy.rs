@@ -3,7 +3,7 @@
 mod fields;
 mod messages;
 
-use haptic_editions::BundledLibrary;
+use haptic_config::BundledLibrary;
 use serde_json::Value;
 
 pub const KIND: &str = "RoutePolicy";

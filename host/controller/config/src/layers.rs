@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use haptic_api::{HAProxyTemplateLibrarySpec, yaml::Step};
-use haptic_editions::{BundledLibrary, is_guard};
+use haptic_api::yaml::Step;
 use haptic_store::RawObject;
 use serde_json::{Map, Value};
 
-use super::merge_values;
+use crate::{copies::LoadedLibrary, merge_values};
 
 #[derive(Default)]
 pub(crate) struct Layers {
-    /// The bundled libraries, including the chart's objects and exported copies of any release.
+    /// The bundled libraries, including edited copies.
     pub(crate) bundled: LayerGroup,
     /// The user's libraries, and the configuration.
     pub(crate) own: LayerGroup,
@@ -28,15 +27,8 @@ pub(crate) struct LayerGroup {
 // === impl Layers ===
 
 impl Layers {
-    pub(crate) fn add_library(&mut self, raw: &Arc<RawObject>, spec: &HAProxyTemplateLibrarySpec) {
-        // A user's library may be older than the bundled one of its name, in which case they have no snippet in common.
-        let is_bundled = BundledLibrary::find(&raw.name).is_some_and(|library| {
-            let mut names = spec.template_snippets.keys();
-            // A library that is only a table of settings has no snippets.
-            (spec.template_snippets.is_empty() && spec.requires == library.spec().requires && spec.requires.is_some())
-                || names.any(|name| library.versions().iter().any(|version| version.snippet(name).is_some()))
-        });
-        let group = if is_bundled || is_guard(raw) { &mut self.bundled } else { &mut self.own };
+    pub(crate) fn add_library(&mut self, LoadedLibrary { raw, spec, original }: &LoadedLibrary) {
+        let group = if original.is_some() { &mut self.bundled } else { &mut self.own };
         group.add(raw, &spec.extra_context);
         group.schemas.extend(spec.extra_context_schema.clone());
     }
@@ -52,11 +44,6 @@ impl LayerGroup {
 
     pub(crate) fn contains(&self, raw: &Arc<RawObject>) -> bool {
         self.objects.iter().any(|object| Arc::ptr_eq(object, raw))
-    }
-
-    /// Returns whether a layer has this display name.
-    pub(crate) fn has_name(&self, name: &str) -> bool {
-        self.objects.iter().any(|object| object.reference().to_string() == name)
     }
 
     /// Returns the last layer that has a value at `path`, and that value.

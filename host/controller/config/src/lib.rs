@@ -3,14 +3,19 @@
 //! missing or has the wrong revision, there is no candidate and the last good configuration stays active.
 
 mod basic;
+mod bundled;
 mod check_budget;
+mod copies;
 mod layers;
 mod locate;
 mod merge;
-mod own_keys;
+mod min_haproxy;
+mod own_templates;
 mod pod;
+mod private;
 mod requirements;
 mod settings;
+mod spoe_conflicts;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod unused;
@@ -22,19 +27,20 @@ use std::{
 };
 
 use haptic_api::{
-    HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, LeaderElection, ValidationTest, Validator,
-    WatchedResource,
+    FieldError, HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, LeaderElection, LibraryEdition,
+    LibraryRef, ValidationTest, Validator, WatchedResource, yaml::Step,
 };
-use haptic_editions::{BUNDLED_LIBRARIES, BundledLibrary, EngineUse, Library, Selection};
-use haptic_haproxy::engine::EngineFailure;
 use haptic_http_sources::HttpSources;
-use haptic_model::{Finding, FindingCode};
+use haptic_model::{Finding, FindingCode, MinorVersion};
 use haptic_render::TemplateSet;
-use haptic_store::{RawChange, RawKey, RawObject};
+use haptic_store::{RawChange, RawKey, RawObject, config_error};
 
+use crate::{copies::LoadedLibrary, min_haproxy::MinHaproxy};
+pub use bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
 pub use check_budget::ConfigCheckBudget;
 pub use locate::TemplateSources;
 pub use merge::merge_values;
+pub use private::{Access, INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS};
 pub use requirements::builtin_plugin;
 pub use settings::{AddressList, Pacing, PipelineSettings, Reporting};
 
@@ -78,8 +84,7 @@ pub struct Candidate {
     pub sources: TemplateSources,
     /// Findings about unused and ambiguous names, located in their manifests.
     pub warnings: Vec<Finding>,
-    /// Set if the current edition of these libraries needs the request engine.
-    pub engine: Option<EngineUse>,
+    min_haproxy: Option<MinHaproxy>,
 }
 
 /// Settings that apply only in cluster mode.
@@ -177,20 +182,11 @@ impl ConfigObjects {
         self.configs.first().map_or_else(|| "the configuration".into(), |config| config.reference().to_string().into())
     }
 
-    /// Decodes and merges the objects, for an HAProxy that loads the request engine.
+    /// Decodes and merges the objects.
     ///
     /// # Errors
     /// Returns all errors in the objects, each with its file and line.
     pub fn candidate(&self) -> Result<Candidate, Vec<Finding>> {
-        self.candidate_for(&|| None)
-    }
-
-    /// Decodes and merges the objects. `engine_failure` returns why a part of the request engine is unavailable, and is
-    /// called only if the libraries need it.
-    ///
-    /// # Errors
-    /// Returns all errors in the objects, each with its file and line.
-    pub fn candidate_for(&self, engine_failure: &dyn Fn() -> Option<EngineFailure>) -> Result<Candidate, Vec<Finding>> {
         let raw = match self.configs.as_slice() {
             [] => {
                 let finding = Finding::error(FindingCode::ConfigInvalid, "no HAProxyTemplateConfig found")
@@ -208,21 +204,35 @@ impl ConfigObjects {
             }
         };
         let config: HAProxyTemplateConfig = raw.decode()?;
-        let mut findings = Vec::new();
-        let libraries = self.resolve_libraries(&config, raw, &mut findings);
+
+        let mut findings = Vec::from_iter(check_edition(raw, &config));
+        let mut listed = Vec::new();
+        for reference in &config.spec.library_refs {
+            match self.resolve_library(reference, raw) {
+                Ok(library) => listed.push(library),
+                Err(errors) => findings.extend(errors),
+            }
+        }
         let plugins = self.resolve_plugins(&config, raw, &mut findings);
         if !findings.is_empty() {
             return Err(findings);
         }
-        let dependencies = requirements::Dependencies::new(&config.spec, &libraries);
-        let named = config.spec.templating.library_edition;
-        let Selection { edition, libraries, mut warnings, engine } =
-            haptic_editions::select(raw, named, &dependencies.libraries(&libraries)?, engine_failure)?;
+
+        let dependencies = requirements::Dependencies::new(&config.spec, &listed);
+        let libraries = dependencies.libraries(&listed)?;
         let required_plugins = dependencies.plugins(&libraries, &plugins);
-        warnings.extend(self.unused_libraries(&config));
-        let mut candidate = merge::candidate(raw, config, edition, libraries, plugins)?;
+
+        let templates = own_templates::list(&libraries, raw, &config.spec);
+        findings.extend(private::check(&libraries, &templates));
+        findings.extend(spoe_conflicts::check(&libraries, &templates));
+        if !findings.is_empty() {
+            return Err(findings);
+        }
+
+        let mut warnings = self.unused_libraries(&config);
+        let mut candidate = merge::candidate(raw, config, libraries, plugins)?;
         warnings.append(&mut candidate.warnings);
-        Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, engine, ..candidate })
+        Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, ..candidate })
     }
 
     /// Reports the user's libraries that the configuration does not name. Copies of bundled ones may be for reference.
@@ -242,49 +252,32 @@ impl ConfigObjects {
         self.libraries.iter().filter(|library| !is_used(&library.name)).map(warning).collect()
     }
 
-    fn resolve_libraries(
-        &self,
-        config: &HAProxyTemplateConfig,
-        raw: &RawObject,
-        findings: &mut Vec<Finding>,
-    ) -> Vec<Library> {
-        let mut libraries = Vec::new();
-        for reference in &config.spec.library_refs {
-            let bundled = BundledLibrary::find(&reference.name);
-            let named = if reference.bundled {
-                bundled.map(BundledLibrary::object)
-            } else {
-                self.libraries.iter().find(|library| *library.name == *reference.name)
-            };
-            let Some(library) = named else {
-                let message = format!("the library `{}` is missing", reference.name);
+    fn resolve_library(&self, reference: &LibraryRef, config: &RawObject) -> Result<LoadedLibrary, Vec<Finding>> {
+        let LibraryRef { name, revision, .. } = reference;
+        let bundled = BundledLibrary::find(name);
+        let object = self.libraries.iter().find(|library| *library.name == **name);
+        let library = match (bundled, object) {
+            (Some(bundled), _) if reference.bundled => LoadedLibrary::from_bundled(bundled),
+            (_, Some(raw)) if !reference.bundled => {
+                LoadedLibrary::from_object((raw.clone(), raw.decode()?)).map_err(|finding| vec![finding])?
+            }
+            _ => {
                 let hint = match bundled {
                     Some(_) => "add its manifest, or add `bundled: true` to its entry in libraryRefs".to_owned(),
                     None if reference.bundled => format!("use a bundled library: {}", BundledLibrary::names()),
                     None => "add its manifest, or fix libraryRefs".to_owned(),
                 };
-                findings.push(invalid_config(raw, message).hint(hint));
-                continue;
-            };
-            match library.decode::<HAProxyTemplateLibrary>() {
-                Err(decode_errors) => findings.extend(decode_errors),
-                Ok(decoded) => match &reference.revision {
-                    Some(revision) if *revision != decoded.spec.revision => {
-                        let found = &decoded.spec.revision;
-                        let message = format!(
-                            "the library `{}` has revision {found}, but revision {revision} is required",
-                            reference.name
-                        );
-                        findings.push(
-                            invalid_config(raw, message)
-                                .hint("apply the library and the configuration from the same release"),
-                        );
-                    }
-                    _ => libraries.push((library.clone(), decoded)),
-                },
+                return Err(vec![invalid_config(config, format!("the library `{name}` is missing")).hint(hint)]);
             }
+        };
+
+        let found = &library.spec.revision;
+        if let Some(revision) = revision.as_ref().filter(|revision| *revision != found) {
+            let message = format!("the library `{name}` has revision {found}, but revision {revision} is required");
+            let hint = "apply the library and the configuration from the same release";
+            return Err(vec![invalid_config(config, message).hint(hint)]);
         }
-        libraries
+        Ok(library)
     }
 
     fn resolve_plugins(
@@ -316,6 +309,20 @@ impl ConfigObjects {
         }
         plugins
     }
+}
+
+/// Rejects a request for rules that this release does not have.
+fn check_edition(raw: &RawObject, config: &HAProxyTemplateConfig) -> Option<Finding> {
+    if matches!(config.spec.templating.library_edition, None | Some(LibraryEdition::V3)) {
+        return None;
+    }
+
+    let error = FieldError {
+        path: ["spec", "templating", "libraryEdition"].map(|field| Step::Field(field.to_owned())).into(),
+        message: "spec.templating.libraryEdition names libraries that this release does not have".to_owned(),
+        hint: Some("remove the field, and see `haptic docs templates#private-snippets` for your overrides".to_owned()),
+    };
+    Some(config_error(raw, error))
 }
 
 /// Returns whether a plugin is a validator, and has the mode `Audit` in each of its entries.
@@ -358,6 +365,22 @@ fn invalid_config(raw: &RawObject, message: String) -> Finding {
 // === impl Candidate ===
 
 impl Candidate {
+    /// Returns the oldest HAProxy version that the libraries support, if one of them names it.
+    pub fn min_haproxy(&self) -> Option<MinorVersion> {
+        self.min_haproxy.as_ref().map(|minimum| minimum.version)
+    }
+
+    /// Checks that the libraries support this version of HAProxy.
+    ///
+    /// # Errors
+    /// Returns a finding that names the library and the version that it needs.
+    pub fn check_haproxy_version(&self, haproxy: MinorVersion) -> Result<(), Vec<Finding>> {
+        match &self.min_haproxy {
+            Some(minimum) => minimum.check(haproxy).map_err(|finding| vec![finding]),
+            None => Ok(()),
+        }
+    }
+
     /// Runs the validations that need no compilation or execution.
     pub fn check_basics(&self) -> Vec<Finding> {
         basic::check(self)

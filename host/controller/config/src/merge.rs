@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{
-    Bytes, FieldError, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateLibrary, LibraryEdition,
-    OwnedResource, TemplateText, UnitFailure, ValidationTest, WatchedResource, settings, yaml::Step,
+    Bytes, FieldError, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, OwnedResource, TemplateText, UnitFailure,
+    ValidationTest, WatchedResource, settings, yaml::Step,
 };
 use haptic_http_sources::HttpSources;
 use haptic_model::{Finding, FindingCode, Severity};
@@ -15,8 +15,9 @@ use serde_json::{Map, Value};
 use crate::{
     AddressList, Candidate, ClusterSettings, ConfigCheckBudget, GLOBAL_TEST, NamedPlugin, Pacing, PipelineSettings,
     Reporting, TemplateSources,
+    copies::LoadedLibrary,
     layers::{Layers, setting_path, value_at},
-    own_keys::OwnKeys,
+    min_haproxy::MinHaproxy,
     pod,
     unused::Uses,
     write_access::write_access,
@@ -76,23 +77,21 @@ struct Layer<'a> {
 pub(crate) fn candidate(
     raw: &Arc<RawObject>,
     config: HAProxyTemplateConfig,
-    edition: LibraryEdition,
-    libraries: Vec<(Arc<RawObject>, HAProxyTemplateLibrary)>,
+    libraries: Vec<LoadedLibrary>,
     plugins: Vec<NamedPlugin>,
 ) -> Result<Candidate, Vec<Finding>> {
     let mut merged = Merged::default();
-    let mut schemas = Map::new();
+    let min_haproxy = MinHaproxy::from_libraries(&libraries, raw);
     let mut layers = Vec::new();
     let mut authors = Layers::default();
-    for (raw, library) in libraries {
+    for library in libraries {
+        authors.add_library(&library);
+        let LoadedLibrary { raw, spec, .. } = library;
         layers.push(Arc::clone(&raw));
-        let spec = library.spec;
-        authors.add_library(&raw, &spec);
         let layer = Layer::from_raw(&raw);
         merged.findings.extend(
             settings::check_schemas(&spec.extra_context_schema).into_iter().map(|error| config_error(&raw, error)),
         );
-        schemas.extend(spec.extra_context_schema);
         merged.config(&layer, spec.haproxy_config);
         merged.templates(&layer, spec.template_snippets, spec.ssl_certificates, spec.crt_lists);
         merged.files(&layer, spec.maps, spec.files);
@@ -122,15 +121,16 @@ pub(crate) fn candidate(
     authors.own.add(raw, &spec.extra_context);
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
-    haptic_editions::remove_plain_rules(edition, &mut merged.snippets, &merged.files);
-    haptic_editions::limit_options(edition, &merged.snippets, &mut merged.extra_context);
-    let warnings = merged.resolve_names(&authors, &mut schemas);
+    let warnings = merged.check_names(&authors);
     merged.locate_port_settings(&authors, raw);
-    settings::normalize(&schemas, &mut merged.extra_context);
-    for error in settings::check(&schemas, &merged.extra_context) {
-        // The last layer that has the value is the one to correct.
-        let layer = layers.iter().chain([raw]).rfind(|layer| value_at(layer, &error.path).is_some());
-        merged.findings.push(config_error(layer.unwrap_or(raw), error));
+    // A user's schema for a bundled setting must not admit a value that the bundled templates would misread.
+    for schemas in [&authors.bundled.schemas, &authors.own.schemas] {
+        settings::normalize(schemas, &mut merged.extra_context);
+        for error in settings::check(schemas, &merged.extra_context) {
+            // The last layer that has the value is the one to correct.
+            let layer = layers.iter().chain([raw]).rfind(|layer| value_at(layer, &error.path).is_some());
+            merged.findings.push(config_error(layer.unwrap_or(raw), error));
+        }
     }
     let Some(config_template) = merged.config.take() else {
         let finding = Finding::error(
@@ -212,7 +212,7 @@ pub(crate) fn candidate(
         },
         sources: merged.sources,
         warnings,
-        engine: None,
+        min_haproxy,
     })
 }
 
@@ -249,8 +249,8 @@ impl<'a> Layer<'a> {
 // === impl Merged ===
 
 impl Merged {
-    /// Separates the user's keys from newer settings and built-ins. Returns warnings about those and unused names.
-    fn resolve_names(&mut self, layers: &Layers, schemas: &mut Map<String, Value>) -> Vec<Finding> {
+    /// Checks the names of the user's settings and templates. Records the errors, and returns the warnings.
+    fn check_names(&mut self, layers: &Layers) -> Vec<Finding> {
         let plain = self
             .config
             .iter()
@@ -258,19 +258,17 @@ impl Merged {
         let maps = self.maps.values().map(|map| &map.template);
         let templates: Vec<_> = plain.chain(maps).chain(self.files.values().map(|file| &file.template)).collect();
         let uses = Uses::new(layers, &templates, &self.sources);
-        let unused = [uses.unused_settings(&self.watched), uses.unused_snippets(&self.snippets)].concat();
 
-        let keys = OwnKeys::find(layers, &templates, &self.sources);
-        let plain = [&mut self.snippets, &mut self.certificates, &mut self.crt_lists];
-        let plain = self.config.iter_mut().chain(plain.into_iter().flat_map(BTreeMap::values_mut));
-        let maps = self.maps.values_mut().map(|map| &mut map.template);
-        keys.rewrite(plain.chain(maps).chain(self.files.values_mut().map(|file| &mut file.template)));
-        keys.separate(&mut self.extra_context, schemas);
-        keys.separate_tests(&mut self.tests);
+        let findings = [
+            uses.reserved_settings(),
+            uses.unused_settings(&self.watched),
+            uses.unused_snippets(&self.snippets),
+            uses.retired_files(&self.files),
+        ];
         let (errors, warnings): (Vec<_>, Vec<_>) =
-            keys.findings.into_iter().partition(|finding| finding.severity == Severity::Error);
+            findings.into_iter().flatten().partition(|finding| finding.severity == Severity::Error);
         self.findings.extend(errors);
-        [warnings, unused].concat()
+        warnings
     }
 
     /// Lets the renderer's findings about a port point at the user's setting, or else at the configuration.

@@ -2,49 +2,41 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use haptic_api::{
-    FieldError, HAProxyTemplateConfigSpec, HAProxyTemplateLibrarySpec, LibraryEdition, Requirements, yaml::Step,
-};
-use haptic_editions::{BundledLibrary, Library};
+use haptic_api::{FieldError, HAProxyTemplateConfigSpec, HAProxyTemplateLibrarySpec, Requirements, yaml::Step};
 use haptic_model::{Finding, SourceLocation};
 use haptic_store::{RawObject, config_error};
 use serde_json::json;
 
-use super::NamedPlugin;
+use crate::{BundledLibrary, NamedPlugin, copies::LoadedLibrary};
 
 /// The resolver for `spec.requires` and `spec.recommends`.
 pub(crate) struct Dependencies {
     /// Whether the configuration or a listed library has a main template. Its author then selects all optional parts.
     has_main_template: bool,
-    /// Whether the configuration names the current edition, whose libraries need the snippets and settings of `base`.
-    names_current_edition: bool,
 }
 
 // === impl Dependencies ===
 
 impl Dependencies {
-    pub(crate) fn new(config: &HAProxyTemplateConfigSpec, listed: &[Library]) -> Self {
-        let in_library = listed.iter().any(|(_, library)| library.spec.haproxy_config.is_some());
-        Self {
-            has_main_template: in_library || config.haproxy_config.is_some(),
-            names_current_edition: config.templating.library_edition == Some(LibraryEdition::CURRENT),
-        }
+    pub(crate) fn new(config: &HAProxyTemplateConfigSpec, listed: &[LoadedLibrary]) -> Self {
+        let in_library = listed.iter().any(|library| library.spec.haproxy_config.is_some());
+        Self { has_main_template: in_library || config.haproxy_config.is_some() }
     }
 
     /// Returns the listed libraries, each after the bundled ones that it needs and that are not listed.
-    pub(crate) fn libraries(&self, listed: &[Library]) -> Result<Vec<Library>, Vec<Finding>> {
+    pub(crate) fn libraries(&self, listed: &[LoadedLibrary]) -> Result<Vec<LoadedLibrary>, Vec<Finding>> {
         let mut all = Vec::new();
         listed.iter().try_for_each(|library| self.push(library.clone(), listed, &mut all))?;
         Ok(all)
     }
 
     /// Returns the built-in plugins that the libraries need and that are not listed.
-    pub(crate) fn plugins(&self, libraries: &[Library], listed: &[NamedPlugin]) -> Vec<NamedPlugin> {
+    pub(crate) fn plugins(&self, libraries: &[LoadedLibrary], listed: &[NamedPlugin]) -> Vec<NamedPlugin> {
         let modules = listed.iter().filter_map(|named| named.plugin.spec.module.builtin.as_ref());
         let mut loaded: BTreeSet<_> = modules.map(|module| &module.name).collect();
         let mut plugins = Vec::new();
-        for (raw, library) in libraries {
-            let names = self.wanted(&library.spec).flat_map(|(_, wanted)| &wanted.plugins);
+        for LoadedLibrary { raw, spec, .. } in libraries {
+            let names = self.wanted(spec).flat_map(|(_, wanted)| &wanted.plugins);
             plugins.extend(names.filter(|name| loaded.insert(name)).map(|name| builtin_plugin(name, Some(raw))));
         }
         plugins
@@ -59,21 +51,24 @@ impl Dependencies {
         both.into_iter().filter_map(|(field, wanted)| Some((field, wanted?)))
     }
 
-    fn push(&self, library: Library, listed: &[Library], all: &mut Vec<Library>) -> Result<(), Vec<Finding>> {
-        for (field, wanted) in self.wanted(&library.1.spec) {
+    fn push(
+        &self,
+        library: LoadedLibrary,
+        listed: &[LoadedLibrary],
+        all: &mut Vec<LoadedLibrary>,
+    ) -> Result<(), Vec<Finding>> {
+        for (field, wanted) in self.wanted(&library.spec) {
             for name in &wanted.libraries {
-                if listed.iter().chain(&*all).any(|(raw, _)| *raw.name == **name) {
+                if listed.iter().chain(&*all).any(|other| other.provides(name)) {
                     continue;
                 }
-                let bundled = BundledLibrary::find(name).ok_or_else(|| vec![missing(&library.0, field, name)])?;
-                let is_replaced = self.has_main_template && bundled.spec().haproxy_config.is_some();
-                if (!is_replaced || self.names_current_edition)
-                    && !listed.iter().any(|other| bundled.is_original_of(other))
-                {
-                    let (raw, mut required) = bundled.library();
-                    required.spec.haproxy_config.take_if(|_| is_replaced);
-                    self.push((raw, required), listed, all)?;
+
+                let bundled = BundledLibrary::find(name).ok_or_else(|| vec![missing(&library.raw, field, name)])?;
+                let mut required = LoadedLibrary::from_bundled(bundled);
+                if self.has_main_template {
+                    required.spec.haproxy_config = None;
                 }
+                self.push(required, listed, all)?;
             }
         }
         all.push(library);

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use haptic_api::WatchedResource;
-use haptic_editions::BUNDLED_LIBRARIES;
 
-use crate::ConfigCheckBudget;
+use crate::{BUNDLED_LIBRARIES, ConfigCheckBudget};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PipelineSettings {

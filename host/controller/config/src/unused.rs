@@ -1,17 +1,17 @@
-//! Warns about the user's settings and snippets that no template uses, which are usually misspelt.
+//! Reports the user's settings and templates that would have no effect, because of their names.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use haptic_api::{FieldError, WatchedResource, nearest};
-use haptic_editions::BUNDLED_LIBRARIES;
+use haptic_api::{FieldError, WatchedResource, nearest, yaml::Step};
 use haptic_model::Finding;
-use haptic_render::{Template, usage::Usage};
-use haptic_store::{RawObject, config_warning};
+use haptic_render::{FileTemplate, Template, usage::Usage};
+use haptic_store::{RawObject, config_error, config_warning};
 use serde_json::Value;
 
 use super::{
-    TemplateSources,
+    BUNDLED_LIBRARIES, TemplateSources,
     layers::{Layers, setting_path, value_at},
+    private,
 };
 
 /// The settings that the Helm chart sets, whichever libraries are loaded.
@@ -23,22 +23,64 @@ pub(crate) struct Uses<'a> {
     sources: &'a TemplateSources,
     bundled: Vec<Usage<'a>>,
     own: Vec<Usage<'a>>,
+    own_texts: Vec<&'a str>,
 }
 
 // === impl Uses ===
 
 impl<'a> Uses<'a> {
     pub(crate) fn new(layers: &'a Layers, templates: &[&'a Template], sources: &'a TemplateSources) -> Self {
-        let mut uses = Self { layers, sources, bundled: Vec::new(), own: Vec::new() };
+        let mut uses = Self { layers, sources, bundled: Vec::new(), own: Vec::new(), own_texts: Vec::new() };
         for template in templates {
             let is_own = sources.origin(template).is_some_and(|(raw, _)| layers.own.contains(raw));
-            if is_own { &mut uses.own } else { &mut uses.bundled }.push(Usage::scan(&template.source));
+            if is_own {
+                uses.own.push(Usage::scan(&template.source));
+                uses.own_texts.push(&template.source);
+            } else {
+                uses.bundled.push(Usage::scan(&template.source));
+            }
         }
         uses
     }
 
     fn all(&self) -> impl Iterator<Item = &Usage<'a>> {
         self.bundled.iter().chain(&self.own)
+    }
+
+    /// Rejects the keys of `extraContext` that have the name of a built-in, or of a private variable of the libraries.
+    pub(crate) fn reserved_settings(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for name in self.layers.own.settings.keys() {
+            let is_private = name.starts_with('_') && self.bundled.iter().any(|usage| usage.settings.contains(&**name));
+            if !is_private && !haptic_render::is_builtin(name) {
+                continue;
+            }
+
+            let path = setting_path(name);
+            let Some((raw, _)) = self.layers.own.last_with(&path) else { continue };
+            let message = format!("spec.extraContext.{name} has the same name as a built-in function or variable");
+            let hint = Some("rename the key, or move it below the key `own`".to_owned());
+            findings.push(config_error(raw, FieldError { path, message, hint }));
+        }
+        findings
+    }
+
+    /// Rejects the user's files that replaced a script of an earlier release, and that no template loads now.
+    pub(crate) fn retired_files(&self, files: &BTreeMap<String, FileTemplate>) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (name, file) in files {
+            if self.replaces_retired(name)
+                && !self.own_texts.iter().any(|text| text.contains(&format!("general/{name}")))
+                && let Some((raw, path)) = self.sources.origin(&file.template)
+            {
+                findings.push(retired_template(raw, path, name));
+            }
+        }
+        findings
+    }
+
+    fn replaces_retired(&self, name: &str) -> bool {
+        !self.bundled.is_empty() && private::is_retired(name)
     }
 
     /// Reports the keys of `extraContext` that no library declares and no template reads.
@@ -94,6 +136,10 @@ impl<'a> Uses<'a> {
         let computed = || self.own.iter().flat_map(|usage| &usage.computed_names);
         let computes_any_name = computed().any(|start| start.is_empty());
         let is_used = |name: &str| {
+            // Some retired names are also strings of the bundled templates, such as the names of collections.
+            if self.replaces_retired(name) && !self.own.iter().any(|usage| may_name(usage, name)) {
+                return false;
+            }
             let mut parents = name.match_indices('/').map(|(index, _)| &name[..index]);
             strings.contains(name)
                 || parents.any(|hook| hooks.contains(&hook) || (computes_any_name && strings.contains(hook)))
@@ -103,6 +149,11 @@ impl<'a> Uses<'a> {
         for (name, template) in snippets {
             let origin = self.sources.origin(template).filter(|(raw, _)| self.layers.own.contains(raw));
             let Some((raw, path)) = origin.filter(|_| !is_used(name)) else { continue };
+            if self.replaces_retired(name) {
+                findings.push(retired_template(raw, path, name));
+                continue;
+            }
+
             let used: Vec<&str> = snippets.keys().map(String::as_str).filter(|other| is_used(other)).collect();
             let problem = format!("no hook or template renders the snippet `{name}`");
             let message = match intended_snippet(name, &hooks, &used) {
@@ -118,6 +169,26 @@ impl<'a> Uses<'a> {
         }
         findings
     }
+}
+
+/// Returns whether a template may render the snippet of this name.
+fn may_name(usage: &Usage<'_>, name: &str) -> bool {
+    let hook = name.split_once('/').map_or(name, |(hook, _)| hook);
+    usage.strings.contains(name)
+        || usage.strings.contains(hook)
+        || usage.computed_names.iter().any(|start| name.starts_with(start))
+}
+
+/// Returns the error for a template whose rules would otherwise vanish in an upgrade. `path` leads to its text.
+fn retired_template(raw: &RawObject, path: &[Step], name: &str) -> Finding {
+    let error = FieldError {
+        path: path[..path.len() - 1].to_vec(),
+        message: format!(
+            "`{name}` has no effect, because the bundled libraries no longer have a template of that name"
+        ),
+        hint: Some(private::alternative(name)),
+    };
+    config_error(raw, error)
 }
 
 fn intended_snippet(name: &str, hooks: &[&str], snippets: &[&str]) -> Option<String> {

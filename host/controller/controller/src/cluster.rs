@@ -37,7 +37,11 @@ use haptic_explain::RouteTracer;
 use haptic_haproxy::config_check::ConfigChecker;
 use haptic_kubernetes::{Api, Jitter, SourceSettings, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
-use haptic_pipeline::{clock::WallClock, config_check::ConfigCheckers, load_gate::LoadContext};
+use haptic_pipeline::{
+    clock::WallClock,
+    config_check::ConfigCheckers,
+    load_gate::{LastServed, LoadContext},
+};
 use haptic_plugin_host::PluginHost;
 use haptic_plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher};
 use haptic_stages::{
@@ -144,8 +148,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         clock: options.clock.clone(),
         fetch_timeout: FETCH_TIMEOUT,
         plugins: Arc::default(),
-        pods_without_engine: Arc::default(),
-        is_upgraded: false,
+        last_served: LastServed::default(),
     };
     let settings = SourceSettings::new(Jitter::random());
     let credentials_in_use = watch::Sender::new(None);

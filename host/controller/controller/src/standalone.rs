@@ -20,9 +20,14 @@ use haptic_admin::{
     overview::{IterationInfo, ProcessInfo},
 };
 use haptic_explain::RouteTracer;
-use haptic_haproxy::{config_check::ConfigChecker, engine::EngineFailure};
+use haptic_haproxy::config_check::ConfigChecker;
 use haptic_model::{Finding, MinorVersion};
-use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, config_check::ConfigCheckers, load_gate::LoadContext};
+use haptic_pipeline::{
+    clock::WallClock,
+    compiled::ActiveConfig,
+    config_check::ConfigCheckers,
+    load_gate::{LastServed, LoadContext},
+};
 use haptic_plugin_fetch::{Limits, Modules};
 use haptic_plugin_host::PluginHost;
 use haptic_plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher};
@@ -71,10 +76,6 @@ pub struct StandaloneOptions {
     pub haproxy: MinorVersion,
     /// The agent's Unix socket.
     pub agent_socket: PathBuf,
-    /// Why the agent's HAProxy cannot load the request engine, or its newest interface.
-    pub engine_failure: Option<EngineFailure>,
-    /// Whether a release before 0.3.0 has created the state directory.
-    pub is_upgraded: bool,
     pub plugin_host: Arc<PluginHost>,
     /// The plugin modules embedded in the binary, by the name that manifests use.
     pub builtin_plugins: BTreeMap<String, Bytes>,
@@ -149,8 +150,7 @@ pub async fn run_standalone(
             RunMode::Once => Limits::default().total,
         },
         plugins: Arc::default(),
-        pods_without_engine: Arc::new(options.engine_failure.into()),
-        is_upgraded: options.is_upgraded,
+        last_served: LastServed::default(),
     };
     let status_directory = options.state_dir.join("status");
     let stop = options.stop.child_token();
@@ -223,6 +223,7 @@ pub async fn run_standalone(
         haproxy,
         connect,
         clock: clock.clone(),
+        last_served: gate.last_served,
         stop: stop.clone(),
     };
     spawn_leader_stages(&bus, &mut supervisor, stages);

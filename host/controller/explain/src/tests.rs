@@ -159,7 +159,7 @@ impl Fixture {
 /// Asserts that the manifest line reported for a template contains `expected`.
 fn assert_in_manifest(template: &TemplateLine, expected: &str) {
     let (file, line) = template.at.as_deref().unwrap().rsplit_once(':').unwrap();
-    let text = std::fs::read_to_string(file).unwrap();
+    let text = std::fs::read_to_string(repository_path(file.replace("<bundled>", "charts/libraries"))).unwrap();
     let line = text.lines().nth(line.parse::<usize>().unwrap() - 1).unwrap();
     assert!(line.contains(expected), "{} is `{line}`", template.at.as_deref().unwrap());
 }

@@ -10,7 +10,7 @@ pub mod validators;
 
 use std::{borrow::Cow, sync::Arc};
 
-use haptic_editions::BundledLibrary;
+use haptic_config::BundledLibrary;
 use haptic_model::{File, Finding, FindingCode, Origin, Rendered, Severity};
 use haptic_render::Renderer;
 use haptic_util::truncate;

@@ -6,7 +6,6 @@ use haptic_config::ConfigCheckBudget;
 pub use haptic_haproxy::config_check::{Cancellation, NamedFile};
 use haptic_haproxy::{
     config_check::{ConfigCheckError, ConfigCheckSeverity, ConfigCheckVerdict, ConfigChecker, load_messages},
-    engine::{EngineFailure, EnginePart},
     engine_probe,
     process::is_rejection,
 };
@@ -21,9 +20,9 @@ pub trait ConfigCheck: Send + Sync {
     /// Checks a file set. A cancelled check returns [`ConfigCheckResult::Unfinished`] and never passes.
     fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult;
 
-    /// Returns why a configuration check cannot load the request engine, with the name of the binary. Only the first
-    /// call blocks.
-    fn engine_failure(&self) -> Option<EngineFailure> {
+    /// Returns why a configuration check with this version cannot load the request engine, with the name of the binary.
+    /// Only the first call blocks.
+    fn engine_failure(&self, _haproxy: MinorVersion) -> Option<String> {
         None
     }
 }
@@ -73,15 +72,16 @@ pub struct ConfigCheckMessage {
 #[derive(Clone, Debug, Default)]
 pub struct ConfigCheckers {
     by_version: BTreeMap<MinorVersion, ConfigChecker>,
-    engine_failure: OnceLock<Option<EngineFailure>>,
+    engine_failures: BTreeMap<MinorVersion, OnceLock<Option<String>>>,
 }
 
 // === impl ConfigCheckers ===
 
 impl ConfigCheckers {
     pub fn new(checkers: impl IntoIterator<Item = ConfigChecker>) -> Self {
-        let by_version = checkers.into_iter().map(|checker| (checker.minor(), checker)).collect();
-        Self { by_version, engine_failure: OnceLock::new() }
+        let by_version: BTreeMap<_, _> = checkers.into_iter().map(|checker| (checker.minor(), checker)).collect();
+        let engine_failures = by_version.keys().map(|version| (*version, OnceLock::new())).collect();
+        Self { by_version, engine_failures }
     }
 }
 
@@ -102,14 +102,14 @@ impl ConfigCheck for ConfigCheckers {
         }
     }
 
-    fn engine_failure(&self) -> Option<EngineFailure> {
+    fn engine_failure(&self, haproxy: MinorVersion) -> Option<String> {
+        let checker = self.by_version.get(&haproxy)?;
         // A probe that did not finish says nothing about the module. The load gate reports a check that cannot run.
-        let probe = |checker: &ConfigChecker| {
+        let probe = || {
             let reason = engine_probe::check_failure(checker).ok()??;
-            let reason = format!("`{} -c` cannot load it: {reason}", checker.binary().display());
-            Some(EngineFailure::new(EnginePart::Module, reason))
+            Some(format!("`{} -c` cannot load it: {reason}", checker.binary().display()))
         };
-        self.engine_failure.get_or_init(|| self.by_version.values().find_map(probe)).clone()
+        self.engine_failures.get(&haproxy)?.get_or_init(probe).clone()
     }
 }
 

@@ -2,26 +2,28 @@
 //!
 //! A [`ConfigValidationRequest`] goes to the Basic, Template, JSONPath and validationTests validators by scatter-gather
 //! on the event bus, so one attempt reports every error. A candidate that passes then goes through strict validation
-//! with the current objects. It is rejected if it would drop an object that the active configuration handles, or
+//! with the current objects. It is rejected if it would drop or close a route that is served now, or
 //! replace a working request handler with one that fails.
 
 mod context;
 mod handlers;
+mod served;
 mod validators;
 
 use std::{
-    collections::BTreeSet,
     fmt,
     sync::{Arc, OnceLock},
 };
 
 use haptic_config::Candidate;
+use haptic_haproxy::engine;
 use haptic_http_sources::FirstFetches;
 use haptic_model::{
-    Finding, FindingCode, MinorVersion, ObjectRef, Rendered, Severity,
+    Finding, FindingCode, MinorVersion, Rendered, Severity,
     traits::{Now, TemplateFilters as _},
 };
 use haptic_plugin_host::PluginSet;
+use haptic_plugin_loader::PluginLoader;
 pub use haptic_render::LastGood;
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{Store, WatchedResource};
@@ -32,13 +34,12 @@ use crate::{
     config_check::{Cancellation, ConfigCheck},
     content_review::ContentReview,
     execute::{Output, Pipeline},
-    quarantine::{Exclusions, Quarantine, RejectedUnit},
+    quarantine::{Quarantine, RejectedUnit},
 };
 pub use context::LoadContext;
+use served::RenderView;
+pub use served::{Evidence, LastServed};
 pub use validators::ConfigValidator;
-
-/// Maximum number of findings reported for dropped objects. One template error can produce one per object.
-const MAX_REPORTED: usize = 5;
 
 /// A candidate and the inputs of its validation.
 pub struct ConfigValidationRequest {
@@ -47,6 +48,8 @@ pub struct ConfigValidationRequest {
     checker: Arc<dyn ConfigCheck>,
     haproxy: MinorVersion,
     now: Now,
+    loader: PluginLoader,
+    last_served: LastServed,
     cancelled: Cancellation,
     /// Compiled once, by the first validator that needs it.
     renderer: OnceLock<Result<Arc<Renderer>, Vec<Finding>>>,
@@ -65,7 +68,7 @@ pub struct AcceptedConfig {
     pub has_servers: bool,
 }
 
-/// The active configuration, for comparison: a candidate must not drop an object that it handles.
+/// The active configuration, for comparison: a candidate must not drop or close a route that it serves.
 pub struct ActiveState {
     /// The current quarantine.
     pub quarantined: Quarantined,
@@ -105,7 +108,7 @@ impl AcceptedConfig {
 // === impl ValidatedConfig ===
 
 impl ValidatedConfig {
-    /// Runs strict validation with the objects in `store`. The candidate must not drop an object that `active` handles.
+    /// Runs strict validation with the objects in `store`. The candidate must not lose a route that `active` serves.
     ///
     /// # Errors
     /// Returns all errors, located in their manifests.
@@ -141,9 +144,13 @@ impl ValidatedConfig {
         let strict_output = pipeline
             .execute_strict(&snapshot, request.haproxy, &*request.checker, request.now, &mut memo, &request.cancelled)
             .map_err(|error| located(error.findings))?;
-        let dropped_objects = dropped_objects(&strict_output, active, request.now);
-        if !dropped_objects.is_empty() && !was_active {
-            return Err(located(dropped_objects));
+        let lost_objects = served::check(
+            RenderView { output: &strict_output, snapshot: &snapshot, renderer: &pipeline.renderer },
+            active,
+            request,
+        );
+        if !lost_objects.is_empty() && !was_active {
+            return Err(store.locate(located(lost_objects)));
         }
         let broken_handlers = broken_handlers(candidate, &self.plugins, &strict_output, active);
         if !broken_handlers.is_empty() && !was_active {
@@ -181,32 +188,26 @@ impl ValidatedConfig {
     }
 }
 
-/// Returns the findings for objects that the active configuration handles and the candidate would drop. Without an
-/// active configuration, the candidate is at fault only if every object fails.
-fn dropped_objects(strict_output: &Output, active: Option<&ActiveState>, now: Now) -> Vec<Finding> {
-    let rendered = &strict_output.rendered;
-    let failures = || strict_output.findings.iter().filter(|finding| finding.severity == Severity::Error);
-    let Some(active) = active else {
-        // A value that a template or a sink rejects is the object's error, however many objects have one.
-        let all_fail = rendered.units > 1
-            && rendered.failed_units.len() == rendered.units
-            && failures().all(|finding| finding.code == FindingCode::TemplateFailed);
-        return if all_fail { failures().take(MAX_REPORTED).cloned().collect() } else { Vec::new() };
-    };
-    let excluded = if strict_output.rejected.is_empty() { Quarantined::default() } else { active.excluded(now) };
-    let rejected = strict_output.rejected.iter().filter(|rejected| !rejected.is_in(&excluded));
-    let mut dropped_objects: Vec<Finding> = rejected.map(|rejected| rejected.finding.clone()).collect();
-    dropped_objects.sort();
-    dropped_objects.dedup();
-    if !rendered.failed_units.is_empty() {
-        let known = active.failed_units();
-        if !rendered.failed_units.is_subset(&known.units) {
-            dropped_objects.extend(
-                failures().filter(|finding| !known.objects.contains(&finding.object)).take(MAX_REPORTED).cloned(),
-            );
-        }
+/// Checks that an HAProxy version can run the candidate's libraries. The first call may block.
+///
+/// # Errors
+/// Returns a finding if that version is too old, or if its `haproxy -c` cannot load a request engine that is needed.
+pub fn check_haproxy(
+    candidate: &Candidate,
+    haproxy: MinorVersion,
+    checker: &dyn ConfigCheck,
+) -> Result<(), Vec<Finding>> {
+    candidate.check_haproxy_version(haproxy)?;
+
+    let script = engine::SCRIPT_PATH.trim_start_matches("general/");
+    if candidate.templates.files.contains_key(script)
+        && let Some(reason) = checker.engine_failure(haproxy)
+    {
+        let message = format!("{}: its libraries need the request engine, but {reason}", candidate.name);
+        let hint = "use an HAProxy with Lua 5.4, or only the libraries base, ssl, ingress, tcp and metrics";
+        return Err(vec![Finding::error(FindingCode::ConfigInvalid, message).hint(hint)]);
     }
-    dropped_objects
+    Ok(())
 }
 
 /// Returns the errors for request handlers that work in the active configuration and would fail in the candidate.
@@ -227,43 +228,14 @@ fn broken_handlers(
     }
 }
 
-struct FailedUnits {
-    units: BTreeSet<Arc<str>>,
-    objects: BTreeSet<Option<ObjectRef>>,
-}
-
 // === impl ActiveState ===
 
 impl ActiveState {
-    /// Returns the quarantine together with whatever the active configuration's validators reject now.
-    fn excluded(&self, now: Now) -> Quarantined {
-        let snapshot = self.compiled.store.lock().snapshot();
-        let mut excluded = self.quarantined.clone();
-        let left_out = Exclusions { quarantined: excluded.clone(), findings: Vec::new() };
-        let output =
-            self.compiled.pipeline.execute(&snapshot, self.haproxy, left_out, &mut self.compiled.memo.lock(), now);
-        for rejected in output.iter().flat_map(|output| &output.rejected) {
-            rejected.add_to(&mut excluded);
-        }
-        excluded
-    }
-
     /// Renders the active configuration with the current objects. Its memo makes this cheap.
     fn render(&self) -> Option<Rendered> {
         let snapshot = self.compiled.store.lock().snapshot();
         let inputs = Inputs { snapshot, quarantined: self.quarantined.clone(), haproxy: self.haproxy };
         self.compiled.pipeline.renderer.render(&inputs, &mut self.compiled.memo.lock()).ok()
-    }
-
-    /// Returns the units that fail under the active configuration.
-    fn failed_units(&self) -> FailedUnits {
-        match self.render() {
-            Some(rendered) => FailedUnits {
-                units: rendered.failed_units,
-                objects: rendered.findings.into_iter().map(|finding| finding.object).collect(),
-            },
-            None => FailedUnits { units: BTreeSet::new(), objects: BTreeSet::new() },
-        }
     }
 }
 
@@ -282,6 +254,8 @@ impl ConfigValidationRequest {
             checker: gate.checker.clone(),
             haproxy: gate.haproxy,
             now: gate.clock.now(),
+            loader: gate.loader.clone(),
+            last_served: gate.last_served.clone(),
             cancelled,
             renderer: OnceLock::new(),
             resources: OnceLock::new(),

@@ -5,7 +5,7 @@ pub mod certificates;
 
 use std::{collections::HashMap, sync::Arc};
 
-use haptic_model::{BackendRecord, CONFIG_PATH, Content, Entries, MapEntry, Rendered, SharedList};
+use haptic_model::{BackendRecord, CONFIG_PATH, Entries, MapEntry, Rendered, SharedList};
 use haptic_plugin_loader::{BuiltinError, BuiltinPlugin, BuiltinSession};
 use haptic_render::Renderer;
 use haptic_store::{Object, Snapshot};
@@ -112,10 +112,6 @@ impl<'a> Lookups<'a> {
                 let config = self.rendered.files.get(CONFIG_PATH);
                 config.is_some_and(|file| String::from_utf8_lossy(&file.content).contains(name)).into()
             }
-            "config-after" => {
-                self.rendered.files.get(CONFIG_PATH).map(|file| rest_of_lines(&file.content, name)).into()
-            }
-            "has-file-ending-with" => plan.files.keys().any(|path| path.as_str().ends_with(name.as_str())).into(),
             "field-of-all" => self.snapshot.map(|snapshot| field_of_all(snapshot, name, key)).into(),
             "backend" => plan.backends.get(name.as_str()).map(|record| backend(record)).into(),
             "binds" => {
@@ -212,19 +208,6 @@ fn find_groups(pattern: &str, subject: &str) -> Value {
         Ok(None) => Value::Null,
         Err(_) => "limit".into(),
     }
-}
-
-/// Returns the rest of each line that has the text.
-fn rest_of_lines(content: &Content, text: &str) -> Vec<String> {
-    let finder = memchr::memmem::Finder::new(text);
-    let mut found = Vec::new();
-    for chunk in content.chunks() {
-        for start in finder.find_iter(chunk) {
-            let rest = chunk[start + text.len()..].split(|byte| *byte == b'\n').next().unwrap_or_default();
-            found.push(String::from_utf8_lossy(rest).trim().to_owned());
-        }
-    }
-    found
 }
 
 fn backend(record: &BackendRecord) -> Value {

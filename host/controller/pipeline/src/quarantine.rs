@@ -226,14 +226,6 @@ impl RejectedUnit {
             (None, None) => quarantined.units.insert(self.unit.clone()),
         }
     }
-
-    /// Returns whether this file, or any output of this unit, is quarantined.
-    pub fn is_in(&self, quarantined: &Quarantined) -> bool {
-        match &self.file {
-            Some(file) => quarantined.files.contains_key(file),
-            None => quarantined.units.contains(&self.unit) || quarantined.outputs.contains_key(&self.unit),
-        }
-    }
 }
 
 // === impl Exclusions ===

@@ -175,7 +175,6 @@ pub fn passing_gate() -> LoadContext {
         clock: WallClock::fixed(0),
         fetch_timeout: Duration::ZERO,
         plugins: Arc::default(),
-        pods_without_engine: Arc::default(),
-        is_upgraded: false,
+        last_served: crate::load_gate::LastServed::default(),
     }
 }

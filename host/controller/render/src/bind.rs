@@ -4,7 +4,7 @@ mod constant;
 
 use std::{fmt, net::IpAddr, ops::RangeInclusive, sync::Arc};
 
-use haptic_model::{BindRecord, FindingCode};
+use haptic_model::{BindRecord, FindingCode, syntax};
 use minijinja::{Error, Value, value::Kwargs};
 
 pub(crate) use self::constant::ConstantBinds;
@@ -58,7 +58,10 @@ enum Transport {
     Quic,
 }
 
-/// `bind(frontend, port=none, address=none, quic=false, dual_stack=false, fallback_certificate=false, keyword=value …)`
+/// `bind(frontend, port=none, address=none, quic=false, dual_stack=false, fallback_certificate=false, options="",
+/// keyword=value …)`
+///
+/// `options` has further keywords in HAProxy's syntax. They come first, so that the call's own keywords win.
 pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Result<Value, Error> {
     sink::name(frontend).map_err(Cause::unsafe_value)?;
     let flag = |name| kwargs.get::<Option<bool>>(name).map(Option::unwrap_or_default);
@@ -66,10 +69,17 @@ pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Resul
     let dual_stack = flag("dual_stack")?;
     let fallback = flag("fallback_certificate")?;
     let address = kwargs.get::<Option<String>>("address")?.unwrap_or_default();
-    let keywords = blocks::keywords(&kwargs, &["address", "quic", "dual_stack", "fallback_certificate"])?;
-    let has = |name: &str| keywords.iter().any(|keyword| &*keyword.name == name);
+    let further_words = syntax::words(kwargs.get::<Option<&str>>("options")?.unwrap_or_default());
+    let keywords = blocks::keywords(&kwargs, &["address", "quic", "dual_stack", "fallback_certificate", "options"])?;
+    let further = syntax::texts(&further_words);
+    let has = |name: &str| further.contains(&name) || keywords.iter().any(|keyword| &*keyword.name == name);
+
     // The first certificate of a bind is its default, so the fallback precedes `crt-list`.
     let mut options = if fallback { format!(" {FALLBACK_CERTIFICATE}") } else { String::new() };
+    for word in &further {
+        options.push(' ');
+        options.push_str(&sink::literal(word).map_err(Cause::unsafe_value)?);
+    }
     blocks::write_keywords(&mut options, &keywords)?;
 
     let (socket, text) = if let Some(name) = local_socket(&address)? {

@@ -35,32 +35,6 @@ use crate::{
 pub(crate) const FUEL: u64 = 16_000_000;
 /// The maximum depth of nesting. An include counts as 10, and a macro call as about 6.
 const RECURSION_LIMIT: usize = 160;
-/// The built-ins of the first release. A configuration may be older than any other built-in, and use its name as a key
-/// of `extraContext`.
-const RESERVED: [&str; 22] = [
-    "backend",
-    "bind",
-    "ca_file",
-    "certificate",
-    "crl_file",
-    "crt_list_entry",
-    "crt_list_file",
-    "debug",
-    "dict",
-    "fail",
-    "file",
-    "haproxy",
-    "hook",
-    "map_entry",
-    "map_file",
-    "namespace",
-    "profile",
-    "range",
-    "render_each",
-    "resources",
-    "server",
-    "warn",
-];
 const HAPROXY_SINK: &str = "haproxy";
 const MAP_SINK: &str = "map";
 const TEXT_SINK: &str = "text";
@@ -113,7 +87,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
     let mut write_access = set.write_access.clone();
     write_access.resolve_settings(&set.extra_context, &mut findings);
     let write_access = Arc::new(write_access);
-    declare::register(&mut env, &write_access, &set.extra_context);
+    declare::register(&mut env, &write_access);
     let (templates, files) = named(set.clone(), &mut findings);
     let names = Arc::new(Names(templates.into_iter().map(|(name, template)| (name.into(), template)).collect()));
     findings.extend(nesting::with_stack(names.templates(), || add_templates(&mut env, &names))?);
@@ -160,16 +134,16 @@ fn add_templates(env: &mut Environment<'static>, names: &Names) -> Vec<Finding> 
     findings
 }
 
-/// Returns whether `name` is a function or variable that the first release did not have.
-pub fn is_newer_builtin(name: &str) -> bool {
+/// Returns whether `name` is a function or variable of every template.
+pub fn is_builtin(name: &str) -> bool {
     static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
         let mut env = environment();
-        declare::register(&mut env, &Arc::default(), &serde_json::Value::Null);
+        declare::register(&mut env, &Arc::default());
         call_sites::register(&mut env);
         let documented = functions::FUNCTIONS.iter().map(|(name, _)| *name);
         env.globals().map(|(name, _)| name).chain(documented).map(str::to_owned).collect()
     });
-    !RESERVED.contains(&name) && NAMES.iter().any(|known| known == name)
+    name == "resources" || name == "haproxy" || NAMES.iter().any(|known| known == name)
 }
 
 fn environment() -> Environment<'static> {
@@ -240,7 +214,7 @@ fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error
 fn add_context(env: &mut Environment<'static>, extra: &serde_json::Value, findings: &mut Vec<Finding>) {
     if let serde_json::Value::Object(entries) = extra {
         for (name, value) in entries {
-            if RESERVED.contains(&name.as_str()) {
+            if is_builtin(name) {
                 findings.push(
                     Finding::error(
                         FindingCode::ConfigInvalid,

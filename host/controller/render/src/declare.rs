@@ -48,28 +48,19 @@ struct ObjectClaim {
     manifest: Arc<serde_json::Value>,
 }
 
-/// Adds the functions and the variable. A key of `extraContext` keeps its name, because these are common words that
-/// existing configurations may use.
-pub(crate) fn register(env: &mut Environment<'static>, access: &Arc<WriteAccess>, extra_context: &serde_json::Value) {
-    let is_free = |name: &str| extra_context.get(name).is_none();
-    if is_free("status") {
-        let access = Arc::clone(access);
-        env.add_function("status", move |object: Value, fields: Value, kwargs: Kwargs| {
-            status::status(&access, &object, &fields, &kwargs)
-        });
-    }
-    if is_free("resource") {
-        let access = Arc::clone(access);
-        env.add_function("resource", move |manifest: Value| object::resource(&access, &manifest));
-    }
-    if is_free("keep_resources") {
-        env.add_function("keep_resources", object::keep_resources);
-    }
-    if is_free("installation") {
-        let Installation { namespace, standalone, upgraded, ingress_status } = &access.installation;
-        let value = json!({ "namespace": &**namespace, "standalone": standalone, "upgraded": upgraded, "ingress_status": ingress_status });
-        env.add_global("installation", Value::from(minijinja::value::Serde(&value)));
-    }
+/// Adds the functions and the variable.
+pub(crate) fn register(env: &mut Environment<'static>, access: &Arc<WriteAccess>) {
+    let status_access = Arc::clone(access);
+    env.add_function("status", move |object: Value, fields: Value, kwargs: Kwargs| {
+        status::status(&status_access, &object, &fields, &kwargs)
+    });
+    let resource_access = Arc::clone(access);
+    env.add_function("resource", move |manifest: Value| object::resource(&resource_access, &manifest));
+    env.add_function("keep_resources", object::keep_resources);
+
+    let Installation { namespace, standalone, upgraded, ingress_status } = &access.installation;
+    let value = json!({ "namespace": &**namespace, "standalone": standalone, "upgraded": upgraded, "ingress_status": ingress_status });
+    env.add_global("installation", Value::from(minijinja::value::Serde(&value)));
 }
 
 // === impl Declared ===

@@ -29,8 +29,8 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ("backend", "{% call backend(name, from=, mode=, balance=, hash_type=) %}…{% endcall %}: declares a backend"),
     (
         "bind",
-        "bind(frontend, port=none, address=none, quic=false, dual_stack=false, fallback_certificate=false, keyword=value …): \
-         writes and declares a bind line",
+        "bind(frontend, port=none, address=none, quic=false, dual_stack=false, fallback_certificate=false, options=\"\", \
+         keyword=value …): writes and declares a bind line",
     ),
     ("ca_error", "ca_error(pem): returns why `ca_file` would reject the text, or none"),
     ("ca_file", "ca_file(name, pem): declares a CA file and returns its path"),

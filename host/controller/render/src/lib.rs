@@ -64,7 +64,7 @@ use std::{
 use haptic_model::{Finding, MinorVersion, Rendered, traits::TemplateFilters};
 use haptic_store::{Snapshot, strings};
 
-pub use compile::is_newer_builtin;
+pub use compile::is_builtin;
 pub use last_good::{LastGood, LastGoodChanges};
 pub use memo::Memo;
 pub use meter::UnitMeter;

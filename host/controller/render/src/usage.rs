@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::tags::{Tag, TokenKind, tags};
 
 /// The variable that holds all settings.
-pub const ALL_SETTINGS: &str = "extraContext";
+const ALL_SETTINGS: &str = "extraContext";
 
 const KEYWORDS: [&str; 15] =
     ["and", "as", "else", "false", "if", "import", "in", "is", "item", "loop", "none", "not", "or", "true", "with"];
@@ -17,7 +17,6 @@ pub struct Usage<'a> {
     /// Whether the template iterates over `extraContext`, or reads a key that it computes.
     pub reads_any_setting: bool,
     pub strings: BTreeSet<&'a str>,
-    pub attributes: BTreeSet<&'a str>,
     /// The hooks that the template renders by a literal name.
     pub hooks: BTreeSet<&'a str>,
     /// Whether the template renders a hook by another expression, which may be any of its strings.
@@ -28,20 +27,10 @@ pub struct Usage<'a> {
     pub snippets: BTreeSet<&'a str>,
     /// Those of `computed_names` that are not for a hook.
     pub computed_snippets: BTreeSet<&'a str>,
-    /// The name and end offset of each variable, except the parameters of macros and imported names.
-    variables: Vec<(&'a str, usize)>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Binding {
-    /// By `set`, `for` or `with`.
-    Local,
-    /// By a parameter or an import, whose name another template may depend on.
-    Interface,
 }
 
 /// The names that each open block binds, outermost first.
-type Scopes<'a> = Vec<Vec<(&'a str, Binding)>>;
+type Scopes<'a> = Vec<Vec<&'a str>>;
 
 // === impl Usage ===
 
@@ -70,17 +59,8 @@ impl<'a> Usage<'a> {
         self.reads_any_setting || self.settings.contains(setting)
     }
 
-    /// Returns `source`, which this usage describes, with `suffix` appended to each variable that is one of `names`.
-    pub fn rename(&self, source: &str, names: &[&str], suffix: &str) -> String {
-        let mut renamed = source.to_owned();
-        for (_, end) in self.variables.iter().rev().filter(|(name, _)| names.contains(name)) {
-            renamed.insert_str(*end, suffix);
-        }
-        renamed
-    }
-
     /// Records the tokens of a tag, and returns the names that it binds.
-    fn add_tag(&mut self, tag: &Tag<'a>, scopes: &Scopes<'a>) -> Vec<(&'a str, Binding)> {
+    fn add_tag(&mut self, tag: &Tag<'a>, scopes: &Scopes<'a>) -> Vec<&'a str> {
         let mut bound = Vec::new();
         if matches!(tag.keyword, "include" | "import" | "from" | "extends") {
             self.add_snippet(tag, 0);
@@ -89,31 +69,19 @@ impl<'a> Usage<'a> {
             let name = token.text;
             match token.kind {
                 TokenKind::String => _ = self.strings.insert(name),
-                TokenKind::Other => {}
-                TokenKind::Name if tag.code(index.wrapping_sub(1)) == "." => _ = self.attributes.insert(name),
+                TokenKind::Name if tag.code(index.wrapping_sub(1)) == "." => {}
                 TokenKind::Name if tag.code(index + 1) == "(" => self.add_call(tag, index),
-                TokenKind::Name => {
-                    let binding = binding(tag, index);
-                    if binding.is_none() && !is_variable(tag, index) {
-                        continue;
-                    }
-                    bound.extend(binding.map(|binding| (name, binding)));
+                TokenKind::Name if is_bound(tag, index) => bound.push(name),
+                TokenKind::Name if is_variable(tag, index) => {
                     // The condition of a loop sees the loop's variables, but its sequence does not.
                     let own = bound.iter().filter(|_| tag.keyword == "for" && index > tag.position("if"));
-                    let outer = scopes.iter().flatten().chain(own).rfind(|(known, _)| *known == name);
-                    let outer = outer.map(|(_, binding)| *binding);
-                    if binding != Some(Binding::Interface) && outer != Some(Binding::Interface) {
-                        self.variables.push((name, token.end));
-                    }
-                    if binding.is_none() && outer.is_none() {
+                    if !scopes.iter().flatten().chain(own).any(|known| *known == name) {
                         self.add_read(tag, index);
                     }
                 }
+                TokenKind::Name | TokenKind::Other => {}
             }
         }
-        // An assignment to a parameter keeps the parameter's name.
-        let is_interface = |name| scopes.iter().flatten().any(|known| *known == (name, Binding::Interface));
-        bound.retain(|(name, _)| !is_interface(name));
         bound
     }
 
@@ -166,8 +134,8 @@ impl<'a> Usage<'a> {
     }
 }
 
-/// Returns how the name at `index` is bound, if the tag binds it.
-fn binding(tag: &Tag<'_>, index: usize) -> Option<Binding> {
+/// Returns whether the tag binds the name at `index`.
+fn is_bound(tag: &Tag<'_>, index: usize) -> bool {
     let before = tag.code(index.wrapping_sub(1));
     let after = tag.code(index + 1);
     let depth = tag.tokens[index].depth;
@@ -176,14 +144,14 @@ fn binding(tag: &Tag<'_>, index: usize) -> Option<Binding> {
         tag.code(opening) == "(" && is_inside && depth == 1 && matches!(before, "(" | ",")
     };
     match tag.keyword {
-        "set" if index < tag.position("=").min(tag.position("|")) && after != "." => Some(Binding::Local),
-        "for" if index < tag.position("in") => Some(Binding::Local),
-        "with" if depth == 0 && after == "=" => Some(Binding::Local),
-        "macro" if is_parameter(1) => Some(Binding::Interface),
-        "call" if is_parameter(0) => Some(Binding::Interface),
-        "from" if index > tag.position("import") => Some(Binding::Interface),
-        "import" if before == "as" => Some(Binding::Interface),
-        _ => None,
+        "set" => index < tag.position("=").min(tag.position("|")) && after != ".",
+        "for" => index < tag.position("in"),
+        "with" => depth == 0 && after == "=",
+        "macro" => is_parameter(1),
+        "call" => is_parameter(0),
+        "from" => index > tag.position("import"),
+        "import" => before == "as",
+        _ => false,
     }
 }
 
@@ -217,19 +185,6 @@ mod tests {
         }
         for source in ["{{ extraContext[name] }}", "{{ extraContext.items() }}", "{{ extraContext | tojson }}"] {
             assert!(Usage::scan(source).reads("anything"), "{source}");
-        }
-    }
-
-    #[test]
-    fn renames_variables_but_no_interface() {
-        for expected in [
-            "a {{ a!.a | a(a!, a=a!) }} {{ 'a' is a }} {{ a(1) }} {{ a! == 1 }}",
-            "{% set a! = a! + 1 %}{% for a! in a! %}{{ a! }}{% endfor %}",
-            "{% macro m(a=a!) %}{% set a = a %}{{ a }}{% endmacro %}{{ m(a=a!) }}",
-            "{{ a! }}{% from 'macros' import a %}{{ a }}",
-        ] {
-            let source = expected.replace('!', "");
-            assert_eq!(Usage::scan(&source).rename(&source, &["a"], "!"), expected);
         }
     }
 }

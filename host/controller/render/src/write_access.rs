@@ -20,7 +20,7 @@ pub struct Installation {
     /// The namespace of the configuration.
     pub namespace: Arc<str>,
     pub standalone: bool,
-    /// Whether a release before 0.3.0 has created the state directory of standalone mode.
+    /// Always false. Templates that read it keep working.
     pub upgraded: bool,
     /// The field `controller.ingressStatus` of the configuration, or null.
     pub ingress_status: Value,

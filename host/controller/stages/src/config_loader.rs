@@ -13,7 +13,7 @@ use haptic_config::{Candidate, ConfigObjects};
 use haptic_model::Finding;
 use haptic_pipeline::{
     config_check::Cancellation,
-    load_gate::{AcceptedConfig, ActiveState, ConfigValidationRequest, LoadContext, ValidatedConfig},
+    load_gate::{AcceptedConfig, ActiveState, ConfigValidationRequest, LoadContext, ValidatedConfig, check_haproxy},
 };
 use haptic_plugin_loader::{LoadedPlugins, PluginState};
 use haptic_store::Store;
@@ -50,14 +50,15 @@ pub enum GateError {
     Panicked(JoinError),
 }
 
-/// Decodes the objects and merges them into one candidate, in an edition that the configuration checks and the pods can
-/// load.
+/// Decodes the objects, merges them into one candidate, and checks that HAProxy can run its libraries.
 pub async fn decode(gate: &LoadContext, objects: ConfigObjects) -> Result<Candidate, GateError> {
-    let is_upgraded = gate.is_upgraded;
     let gate = gate.clone();
-    let mut candidate = spawn_blocking(move || objects.candidate_for(&|| gate.engine_failure())).await??;
-    candidate.templates.write_access.installation.upgraded = is_upgraded;
-    Ok(candidate)
+    let decode = move || {
+        let candidate = objects.candidate()?;
+        check_haproxy(&candidate, gate.haproxy, &*gate.checker)?;
+        Ok(candidate)
+    };
+    spawn_blocking(decode).await?
 }
 
 /// Fetches and loads the candidate's plugins, then sends it to the config validators on `bus`.
@@ -98,7 +99,7 @@ pub async fn validate(
 
 /// Runs the strict path on the objects of the store, which is built on a blocking thread.
 ///
-/// The configuration is rejected if it would lose an object that the `active` one handles.
+/// The configuration is rejected if it would drop or close a route that the `active` one serves.
 pub async fn check_against_objects(
     gate: &LoadContext,
     config: LoadedConfig,

@@ -23,6 +23,7 @@ pub mod pod;
 pub mod reconciler;
 pub mod render_gate;
 pub mod scheduler;
+mod served;
 pub mod supervisor;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use haptic_model::MinorVersion;
-use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, config_check::ConfigCheck, quarantine::Quarantine};
+use haptic_pipeline::{
+    clock::WallClock, compiled::ActiveConfig, config_check::ConfigCheck, load_gate::LastServed, quarantine::Quarantine,
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -15,6 +17,7 @@ use crate::{
     drift::DriftPreventionMonitor,
     render_gate::RenderGate,
     scheduler::DeploymentScheduler,
+    served::ServedRecorder,
     supervisor::Supervisor,
     telemetry::{
         commentator::{Commentator, History},
@@ -32,6 +35,7 @@ pub struct LeaderStages {
     pub haproxy: MinorVersion,
     pub connect: Connect,
     pub clock: WallClock,
+    pub last_served: LastServed,
     /// Stops running configuration checks.
     pub stop: CancellationToken,
 }
@@ -47,7 +51,7 @@ pub struct Observers {
 
 /// Starts the stages from `ReconciliationTriggered` to `DeploymentCompleted`. They exit when `bus` is closed.
 pub fn spawn_leader_stages(bus: &Arc<EventBus>, supervisor: &mut Supervisor, stages: LeaderStages) {
-    let LeaderStages { compiled, quarantine, checker, haproxy, connect, clock, stop } = stages;
+    let LeaderStages { compiled, quarantine, checker, haproxy, connect, clock, last_served, stop } = stages;
 
     // Triggers a reconciliation when nothing has been deployed for a while.
     supervisor.spawn("DriftPreventionMonitor", DriftPreventionMonitor::new(bus, compiled.clone()).run());
@@ -59,6 +63,8 @@ pub fn spawn_leader_stages(bus: &Arc<EventBus>, supervisor: &mut Supervisor, sta
     supervisor.spawn("RenderGate", RenderGate::new(bus, compiled, checker, quarantine, haproxy, stop).run());
     // Passes the keys of identity providers between the pods.
     supervisor.spawn("KeyRelay", KeyRelay::new(bus, connect.clone()).run());
+    // Records which routes the load gate must protect.
+    supervisor.spawn("ServedRecorder", ServedRecorder::new(bus, last_served).run());
     // Sends each pod the difference from its own baseline.
     supervisor.spawn_fallible("Deployer", Deployer::new(bus, connect).run());
 }

@@ -8,7 +8,7 @@ use haptic_command::{
 use haptic_haproxy::{
     config_check::{Cancellation, ConfigCheckVerdict, Enforcement},
     engine, engine_probe,
-    version::{DYNAMIC_BACKENDS, HaproxyBinary},
+    version::{DYNAMIC_BACKENDS, HaproxyBinary, PREFERRED},
 };
 use haptic_model::{CONFIG_PATH, File, FileKind, FilePath, FileSet};
 use haptic_plugin_host::PluginSettings;
@@ -48,6 +48,9 @@ fn check_haproxy(binary: &HaproxyBinary, report: &mut Report) {
     let found = format!("version {} at {}", binary.version, binary.path.display());
     if binary.minor >= DYNAMIC_BACKENDS {
         report.ok("HAProxy", found);
+    } else if binary.minor < PREFERRED {
+        let next_step = format!("install HAProxy {PREFERRED} or newer, unless you have your own haproxy.cfg");
+        report.warn("HAProxy", format!("{found} cannot run the bundled libraries"), next_step);
     } else {
         let next_step = format!("install HAProxy {DYNAMIC_BACKENDS} or newer to add backends without a reload");
         report.warn("HAProxy", format!("{found} reloads for every new backend"), next_step);

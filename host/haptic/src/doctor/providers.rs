@@ -69,7 +69,7 @@ pub(super) fn check(
 }
 
 fn render(paths: Vec<PathBuf>, haproxy: &HaproxyChoice, report: &mut Report) -> anyhow::Result<Files> {
-    let rendered = Manifests::new(paths).render(haproxy.find()?.minor, &|| None)?.map_err(NegativeResult::from)?;
+    let rendered = Manifests::new(paths).render(haproxy.find()?.minor)?.map_err(NegativeResult::from)?;
     let is_relevant = |text: &str| ["JWT check", "OIDC login"].iter().any(|label| text.contains(label));
     for finding in rendered.findings.iter().filter(|finding| is_relevant(&finding.message)) {
         report.warn(TOPIC, finding.message.clone(), "run `haptic validate` for the object and the remedy");

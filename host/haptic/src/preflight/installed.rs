@@ -191,7 +191,8 @@ mod tests {
 
     fn object(value: &Value) -> RawObject {
         let source = SourceLocation { file: "dump.yaml".into(), line: 1, column: 0 };
-        RawObject::new(value, "edge", source).expect("the object has a name")
+        RawObject::new(value, value["metadata"]["namespace"].as_str().unwrap_or("edge"), source)
+            .expect("the object has a name")
     }
 
     fn config(namespace: &str, settings: &Value) -> RawObject {

@@ -103,7 +103,7 @@ impl StandaloneArgs {
         metrics.register_traffic(&mut registry.write());
         let (traces, exporter) = otlp::traces(otlp_endpoint.as_deref(), "standalone", &mut registry.write())?;
         let run = state.join("run");
-        let mut options = self.options(state, &binary, &run.join("agent.sock"), traces, stop.clone())?;
+        let options = self.options(state, &binary, &run.join("agent.sock"), traces, stop.clone())?;
         let config = AgentConfig::new(&state.join("haproxy"), &state.join("agent"), &run, binary);
         let mut config = AgentConfig { console: Some(console), metrics, verify_passwords: !self.once, ..config };
         config.request_host = (!self.once).then(|| host_command(log.format()));
@@ -135,8 +135,6 @@ impl StandaloneArgs {
         let spans = SpanExport::start(&mut config);
         // The agent may start HAProxy at once, which needs the ports of the servers.
         let mut local = LocalAgent::start(config, options.agent_socket.clone()).await?;
-        let agent_state = local.agent.state(false, false).await.context("reading the state of the local agent")?;
-        options.engine_failure = haptic_stages::engine::failure(&agent_state);
         let outcome = tokio::select! {
             outcome = run_standalone(options, &registry) => outcome,
             exited = local.exited() => return Err(exited.context("the local agent stopped")),
@@ -178,8 +176,6 @@ impl StandaloneArgs {
             checkers: vec![offline::checker(&binary.path)?],
             haproxy: binary.minor,
             agent_socket: agent_socket.to_owned(),
-            engine_failure: None,
-            is_upgraded: is_upgraded(state)?,
             plugin_host: Arc::new(host),
             builtin_plugins: builtin::modules()
                 .into_iter()
@@ -254,13 +250,4 @@ fn fault_hook() -> anyhow::Result<Option<Arc<dyn haptic_agent::FaultHook>>> {
     let fault: haptic_agent::ScriptedFault = fault.to_string_lossy().parse().context("reading HAPTIC_FAULT")?;
     tracing::warn!("HAPTIC_FAULT is set: a process will be killed on purpose");
     Ok(Some(Arc::new(fault)))
-}
-
-/// Returns whether a release before 0.3.0 has created the state directory. Later ones mark it before their first render.
-fn is_upgraded(state: &Path) -> anyhow::Result<bool> {
-    let marker = state.join("first-release");
-    if !marker.exists() && !state.join("haproxy/haproxy.cfg").exists() {
-        std::fs::write(&marker, env!("CARGO_PKG_VERSION")).with_context(|| format!("writing {}", marker.display()))?;
-    }
-    Ok(!marker.exists())
 }

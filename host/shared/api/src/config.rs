@@ -324,13 +324,12 @@ pub struct Templating {
     /// Allow only pure plugins, which import nothing but haptic's own interfaces. Default: false.
     #[serde(skip_serializing_if = "is_false")]
     pub pure_plugins: bool,
-    /// The edition of the bundled libraries. The configuration is rejected if its templates need an older one. Default:
-    /// the newest edition that supports its templates.
+    /// Has no effect if it is `v3`. The other values are rejected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub library_edition: Option<LibraryEdition>,
 }
 
-/// A version of the bundled libraries. Only the newest gets new features.
+/// A set of the bundled libraries that a stored configuration may name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LibraryEdition {
@@ -340,20 +339,6 @@ pub enum LibraryEdition {
     V2,
     /// The current libraries.
     V3,
-}
-
-impl LibraryEdition {
-    /// The edition that gets new features.
-    pub const CURRENT: Self = Self::V3;
-
-    /// Returns the name that a configuration uses.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::V1 => "v1",
-            Self::V2 => "v2",
-            Self::V3 => "v3",
-        }
-    }
 }
 
 /// Whether templates may use the `raw` filter to print values without escaping.

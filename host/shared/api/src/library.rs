@@ -39,6 +39,11 @@ pub struct HAProxyTemplateLibrarySpec {
     /// `libraryRefs`, such as `base`, has a `haproxyConfig`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recommends: Option<Requirements>,
+    /// The oldest HAProxy version that this library supports, such as `3.2`. The load gate rejects an older one, and a
+    /// pod that runs one gets no configuration.
+    #[serde(default, rename = "minHAProxyVersion", skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = r"^[0-9]{1,3}\.[0-9]{1,3}$"))]
+    pub min_haproxy_version: Option<String>,
     /// Reusable templates that other templates include, keyed by name.
     #[serde(default, skip_serializing_if = "Named::is_empty")]
     pub template_snippets: Named<TemplateText>,

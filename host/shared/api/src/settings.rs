@@ -76,13 +76,6 @@ fn normalize_value(schema: &Value, value: &mut Value) {
     }
 }
 
-/// Returns the fields of an object that its schema lacks, but that resemble a field of the schema.
-pub fn misspelt_fields<'a>(schema: &'a Value, value: &'a Value) -> impl Iterator<Item = &'a str> {
-    let names = |object: &'a Value| object.as_object().into_iter().flat_map(Map::keys).map(String::as_str);
-    let known: Vec<&str> = names(&schema["properties"]).collect();
-    names(value).filter(move |name| nearest(name, &known).is_some_and(|near| value.get(near).is_none()))
-}
-
 /// Reports the parts of a library's schemas that [`check`] cannot enforce.
 pub fn check_schemas(schemas: &Map<String, Value>) -> Vec<FieldError> {
     let mut errors = Vec::new();

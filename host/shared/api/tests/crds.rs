@@ -112,7 +112,6 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
         "certificates",
         "config",
         "controller",
-        "editions",
         "explain",
         "http-sources",
         "kubernetes",

@@ -12,11 +12,12 @@ use thiserror::Error;
 
 /// The oldest supported HAProxy. Version 3.0 introduced `wait`, custom payload delimiters and usable dynamic servers.
 pub const OLDEST: MinorVersion = MinorVersion { major: 3, minor: 0 };
+/// The oldest HAProxy for the bundled libraries. A search takes an older binary only if it finds no other.
+pub const PREFERRED: MinorVersion = MinorVersion { major: 3, minor: 2 };
 /// The first HAProxy version that can add backends at run time.
 pub const DYNAMIC_BACKENDS: MinorVersion = MinorVersion { major: 3, minor: 4 };
 
-const HOW_TO_INSTALL: &str = "install one with `apt-get install haproxy` (Debian 13, Ubuntu 25.04 and later), `dnf install \
-                              haproxy` or from https://www.haproxy.org, or specify it with --haproxy";
+const HOW_TO_INSTALL: &str = "install 3.2 or newer as `haptic docs binary#haproxy` shows, or specify it with --haproxy";
 
 /// An HAProxy executable of a supported version, i.e. [`OLDEST`] or newer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +45,8 @@ pub enum VersionError {
 }
 
 /// The locations to search for a binary. If `explicit` is set, only it is used. Otherwise `search_path` (the value of
-/// `PATH`) is searched first, then `directory` for its newest `haproxy-…` file.
+/// `PATH`) is searched for [`PREFERRED`] or newer. Failing that, the newest binary there or among the `haproxy-…` files
+/// of `directory` is used.
 #[derive(Clone, Copy, Debug)]
 pub struct Search<'a> {
     pub explicit: Option<&'a Path>,
@@ -89,19 +91,26 @@ impl HaproxyBinary {
         if let Some(path) = search.explicit {
             return Self::probe(path);
         }
-        let in_path = search.search_path.map(std::env::split_paths).into_iter().flatten();
+
+        let in_path: Vec<_> = search.search_path.into_iter().flat_map(std::env::split_paths).collect();
+        // Distributions install HAProxy in /usr/sbin, which is not in an ordinary user's PATH on Debian.
+        let siblings =
+            in_path.iter().filter(|directory| directory.ends_with("bin")).map(|bin| bin.with_file_name("sbin"));
+        let mut usable = Vec::new();
         let mut too_old = None;
-        for candidate in in_path.map(|dir| dir.join("haproxy")).filter(|path| path.is_file()) {
-            match Self::probe(&candidate) {
-                Ok(binary) => return Ok(binary),
+        for (position, directory) in in_path.iter().cloned().chain(siblings).enumerate() {
+            match Self::probe(&directory.join("haproxy")) {
+                Ok(binary) if binary.minor >= PREFERRED && position < in_path.len() => return Ok(binary),
+                Ok(binary) => usable.push(binary),
                 Err(error @ VersionError::TooOld { .. }) => too_old = Some(error),
                 Err(_) => {}
             }
         }
-        if let Some(newest) = search.directory.map(Self::all_in).and_then(|mut all| all.pop()) {
-            return Ok(newest);
-        }
-        Err(too_old.unwrap_or_else(|| VersionError::NoneFound(search.directory.map(Path::to_owned))))
+
+        usable.extend(search.directory.map(Self::all_in).and_then(|mut all| all.pop()));
+        // Of equal versions, the first one wins.
+        let newest = usable.into_iter().rev().max_by_key(|binary| binary.minor);
+        newest.ok_or_else(|| too_old.unwrap_or_else(|| VersionError::NoneFound(search.directory.map(Path::to_owned))))
     }
 
     /// Lists the usable `haproxy-…` binaries in a directory, oldest first. Binaries that fail to run or are too old are

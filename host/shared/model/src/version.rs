@@ -29,6 +29,18 @@ impl fmt::Display for MinorVersion {
     }
 }
 
+impl std::str::FromStr for MinorVersion {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (major, minor) = text.split_once('.').unwrap_or_default();
+        match (major.parse(), minor.parse()) {
+            (Ok(major), Ok(minor)) => Ok(Self { major, minor }),
+            _ => Err("expected MAJOR.MINOR, e.g. 3.4"),
+        }
+    }
+}
+
 impl From<[u16; 2]> for MinorVersion {
     fn from([major, minor]: [u16; 2]) -> Self {
         Self { major, minor }

@@ -172,10 +172,6 @@ impl Environment for OfflineEnvironment<'_, '_> {
         Ok(self.is_moved_path)
     }
 
-    fn has_trailers(&mut self) -> Result<bool, Interrupt> {
-        Ok(false)
-    }
-
     fn count_connection(&mut self, _: &str) -> Result<u64, Interrupt> {
         self.assume("the client is within its limits");
         Ok(1)

@@ -118,7 +118,6 @@ fn read_settings(render: &mut RenderLookups<'_>) -> EngineSettings {
         // A trace shows no response body, and its request has no trailers and no proxy in front.
         error_pages: Vec::new(),
         relays_forwarded_host: false,
-        forwards_trailers: false,
         stages,
     }
 }

@@ -28,6 +28,7 @@ pub enum Reason {
     ReferenceNotPermitted,
     RouteClosed,
     RouteConflict,
+    RouteUnprotected,
     ServiceKept,
     TargetNotServed,
     TemplateWarning,

@@ -208,9 +208,9 @@ fn doctor_reports_the_machine_and_how_to_install_haproxy() -> Result<()> {
     let outcome = directory.run(&format!("{without_haproxy} doctor --json"))?;
     let check = &serde_json::from_str::<Value>(&outcome.out)?["checks"][0];
     assert_eq!((outcome.code, check["status"].as_str()), (1, Some("failed")));
-    assert!(check["nextStep"].as_str().is_some_and(|step| step.contains("apt-get install haproxy")), "{check}");
+    assert!(check["nextStep"].as_str().is_some_and(|step| step.contains("haptic docs binary#haproxy")), "{check}");
     let outcome = directory.run(&format!("{without_haproxy} run --standalone ."))?;
-    assert!(outcome.code == 2 && outcome.err.contains("apt-get install haproxy"), "{}", outcome.err);
+    assert!(outcome.code == 2 && outcome.err.contains("haptic docs binary#haproxy"), "{}", outcome.err);
 
     let outcome = directory.run("haptic doctor --kubeconfig missing")?;
     assert!(outcome.code == 1 && outcome.out.starts_with("FAIL API server: "), "{}", outcome.out);

@@ -3,7 +3,6 @@
 pub(super) mod change;
 pub(super) mod credentials;
 pub(super) mod credentials_watch;
-pub(super) mod engine_watch;
 pub(super) mod load;
 pub(super) mod reload_authority;
 pub(super) mod schema_watch;

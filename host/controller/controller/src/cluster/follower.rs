@@ -9,6 +9,7 @@ use haptic_model::MinorVersion;
 use haptic_pipeline::{
     clock::{WallClock, sleep_until_due},
     compiled::ActiveConfig,
+    load_gate::{Evidence, LastServed},
     quarantine::Quarantine,
 };
 use haptic_stages::{
@@ -43,6 +44,7 @@ pub(crate) struct FollowerWarmer {
     is_leader: watch::Receiver<bool>,
     warm: watch::Sender<bool>,
     overview: Option<Overview>,
+    last_served: LastServed,
 }
 
 /// A token bucket for renders, as the time at which it is full again.
@@ -71,12 +73,31 @@ impl FollowerWarmer {
     ) -> (Self, watch::Receiver<bool>) {
         let events = bus.subscribe("FollowerWarmer", &[EventKind::ReconciliationTriggered]);
         let (warm, receiver) = watch::channel(false);
-        (Self { events, compiled, quarantine, clock, fleet, haproxy, is_leader, warm, overview: None }, receiver)
+        (
+            Self {
+                events,
+                compiled,
+                quarantine,
+                clock,
+                fleet,
+                haproxy,
+                is_leader,
+                warm,
+                overview: None,
+                last_served: LastServed::default(),
+            },
+            receiver,
+        )
     }
 
     /// Shares each render with the overview, so that searches on a follower use its newest render.
     pub(crate) fn with_overview(self, overview: &Overview) -> Self {
         Self { overview: Some(overview.clone()), ..self }
+    }
+
+    /// Records each render as served, so that the load gate of a follower protects the same routes as the leader's.
+    pub(crate) fn with_last_served(self, last_served: &LastServed) -> Self {
+        Self { last_served: last_served.clone(), ..self }
     }
 
     /// Runs until the bus is closed.
@@ -122,6 +143,10 @@ impl FollowerWarmer {
         match tokio::task::spawn_blocking(render).await {
             Ok(Ok(render)) => {
                 tracing::debug!(%correlation, plan = %render.plan().0.short(), "warm");
+                // A successor's first render precedes its term, and says nothing about what the pods run.
+                if *self.warm.borrow() {
+                    self.last_served.record(&render.snapshot, &render.output, Evidence::Rendered);
+                }
                 if let Some(overview) = &self.overview {
                     overview.record_warm_render(Arc::new(render));
                 }

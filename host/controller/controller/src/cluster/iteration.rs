@@ -12,7 +12,6 @@ use haptic_admin::{
     overview::{ClusterInfo, IterationInfo},
 };
 use haptic_admission::Admission;
-use haptic_editions::EngineUse;
 use haptic_kubernetes::{Election, ElectionClock, ElectionSettings, Jitter, States, StopMode, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
@@ -38,7 +37,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{
     config::{
-        engine_watch::{self, EngineWatch},
         load::{AcceptedSnapshot, ConfigLoader, LoadError},
         reload_authority::ReloadAuthority,
         watch::ObservedConfig,
@@ -102,7 +100,6 @@ struct Prepared {
     connect: Connect,
     /// The watched resources with their resolved API versions.
     pinned: Vec<ResolvedResource>,
-    engine: Option<EngineUse>,
 }
 
 /// The reason an iteration failed to start.
@@ -110,7 +107,7 @@ struct Prepared {
 pub(crate) enum StartError {
     #[error(transparent)]
     NotAccepted(#[from] LoadError),
-    /// The configuration would drop an object that is currently served, or HAProxy rejects its output.
+    /// The configuration would drop or close a route that is served, or HAProxy rejects its output.
     #[error("the configuration failed validation against the current cluster objects: {}", haptic_util::join(.0.iter(), "; "))]
     ValidationFailed(Vec<Finding>),
     /// Watched resources did not sync in time.
@@ -195,21 +192,6 @@ impl Iteration {
             config_state.owner = self.shared.owner();
             config_state.active = Some(prepared.served.clone());
         });
-        if let Some(engine) = prepared.engine.clone() {
-            let watch = EngineWatch {
-                engine,
-                fleet: prepared.fleet.clone(),
-                gate: prepared.gate.clone(),
-                authority: self.authority.clone(),
-                config_state: self.shared.config_state.clone(),
-                warnings: prepared.served.warnings.clone(),
-                stop: self.stop.clone(),
-            };
-            self.supervisor.spawn("EngineWatch", watch.run());
-        } else {
-            // Nothing keeps the value current in this iteration.
-            *prepared.gate.pods_without_engine.lock() = None;
-        }
         self.shared.credentials_in_use.send_replace(prepared.observed.credentials_key().cloned());
         let (leader, election_handle) = LeaderElection::start(context, election, candidate, prepared.is_leader.clone());
         self.supervisor.spawn_fallible("LeaderElection", leader.run());
@@ -276,12 +258,6 @@ impl Iteration {
         let haproxy = move || lowest_version(&fleet).unwrap_or(gate.haproxy);
         let admission = Admission::new(compiled, quarantine, checker, clock, haproxy, fresh);
         webhook.install(Reviewer::new(self.number, prepared.pinned.clone(), admission, self.shared.api.clone()));
-    }
-
-    /// Returns whether the discovered pods need another edition or interface of the libraries than this iteration has.
-    pub(crate) fn has_outdated_edition(&self) -> bool {
-        let Some(Prepared { engine: Some(engine), fleet, gate, .. }) = &self.prepared else { return false };
-        engine.is_outdated(engine_watch::observe(fleet, gate).as_ref())
     }
 
     pub(crate) fn as_predecessor(&self) -> Option<Predecessor> {

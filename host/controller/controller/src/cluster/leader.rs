@@ -230,6 +230,7 @@ impl LeaderElection {
             haproxy: lowest_version(fleet).unwrap_or(gate.haproxy),
             connect: delay_shutdown_errors(connect.clone(), fleet),
             clock: clock.clone(),
+            last_served: gate.last_served.clone(),
             stop: stop.clone(),
         };
         spawn_leader_stages(&scope, &mut supervisor, stages);

@@ -50,8 +50,6 @@ pub(super) struct Reinitialization {
     last_active: Option<(Arc<ObservedConfig>, Instant)>,
     /// Number of consecutive iterations that stopped soon after becoming active.
     short_lived: u32,
-    /// Whether the edition for pods without the request engine failed to start while no iteration was active.
-    fallback_failed: bool,
     /// The versions to fall back on while no iteration is active.
     last_good: LastGood,
     /// Warnings about the stored state that this process could not use. The first active iteration reports them.
@@ -81,7 +79,6 @@ impl Reinitialization {
             retry: Some(Instant::now()),
             last_active: None,
             short_lived: 0,
-            fallback_failed: false,
             last_good: LastGood::default(),
             losses: Vec::new(),
         }
@@ -98,12 +95,6 @@ impl Reinitialization {
 
     async fn attempt(&mut self, attempt: Attempt) {
         match Box::pin(self.build(attempt)).await {
-            BuildOutcome::Ready if self.needs_other_edition() => {
-                tracing::info!("the pods need another edition of the libraries; building the iteration again");
-                self.shared.cluster_metrics.reinitialized(ReinitResult::Cancelled);
-                self.pending.insert(ReloadReason::Engine);
-                self.retry = Some(Instant::now());
-            }
             BuildOutcome::Ready => self.hand_over().await,
             BuildOutcome::Cancelled => self.shared.cluster_metrics.reinitialized(ReinitResult::Cancelled),
             BuildOutcome::Failed(error) => {
@@ -112,11 +103,6 @@ impl Reinitialization {
                 self.drop_successor().await;
             }
         }
-    }
-
-    /// Returns whether the successor must be replaced before it leads. Its edition was chosen before it knew the pods.
-    fn needs_other_edition(&self) -> bool {
-        !self.fallback_failed && self.successor.as_ref().is_some_and(Iteration::has_outdated_edition)
     }
 
     fn has_invalid_snapshots(&self) -> bool {
@@ -276,7 +262,6 @@ impl Reinitialization {
         self.failed = None;
         self.retry = None;
         self.last_active = successor.observed.clone().map(|observed| (observed, Instant::now()));
-        self.fallback_failed = false;
         self.last_good = LastGood::default();
         self.pending.clear();
         let predecessor = std::mem::replace(&mut self.active_iteration, self.successor.take());
@@ -292,10 +277,6 @@ impl Reinitialization {
             successor.observed.clone()
         });
         self.failed.clone_from(&observed);
-        // Without an iteration, nothing would deploy to the other pods, or notice that these are gone.
-        if self.active_iteration.is_none() && self.shared.gate.pods_without_engine.lock().take().is_some() {
-            self.fallback_failed = true;
-        }
         self.failures = self.failures.saturating_add(1);
         let backoff = BACKOFF.delay(self.failures);
         self.retry = Some(Instant::now() + backoff);

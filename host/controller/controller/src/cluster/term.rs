@@ -28,6 +28,7 @@ pub(crate) struct TermSettings {
     pub lease: String,
     pub pod_labels: BTreeMap<String, String>,
     pub check_budget: ConfigCheckBudget,
+    pub min_haproxy: Option<MinorVersion>,
 }
 
 /// The state of this replica's latest term. Cheap to clone.

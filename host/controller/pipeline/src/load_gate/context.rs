@@ -2,12 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_haproxy::engine::EngineFailure;
 use haptic_model::MinorVersion;
 use haptic_plugin_loader::{PluginLoader, PluginState, PluginStates};
-use parking_lot::Mutex;
 
-use crate::{clock::WallClock, config_check::ConfigCheck};
+use crate::{clock::WallClock, config_check::ConfigCheck, load_gate::LastServed};
 
 /// The dependencies of the load gate.
 #[derive(Clone)]
@@ -21,20 +19,12 @@ pub struct LoadContext {
     pub fetch_timeout: Duration,
     /// The state of each plugin of the newest configuration.
     pub plugins: Arc<PluginStates>,
-    /// The pods that lack a part of the request engine, and why, as last observed.
-    pub pods_without_engine: Arc<Mutex<Option<EngineFailure>>>,
-    /// The value of `installation.upgraded`.
-    pub is_upgraded: bool,
+    pub last_served: LastServed,
 }
 
 // === impl LoadContext ===
 
 impl LoadContext {
-    /// Returns why a configuration check or a pod lacks a part of the request engine. The first call blocks.
-    pub fn engine_failure(&self) -> Option<EngineFailure> {
-        self.checker.engine_failure().or_else(|| self.pods_without_engine.lock().clone())
-    }
-
     /// Refreshes the states of plugins that await a fetch. Returns whether a module or a data file has arrived.
     pub fn refresh_plugin_states(&self) -> bool {
         let mut arrived = false;

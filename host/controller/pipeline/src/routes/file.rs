@@ -113,6 +113,10 @@ impl RouteFile {
         Self::new(lines, Some(self))
     }
 
+    pub(crate) fn lines(&self) -> &[Arc<RouteLine>] {
+        &self.lines
+    }
+
     pub fn file(&self) -> &File {
         &self.file
     }

@@ -72,7 +72,7 @@ impl RouteLine {
         &self.declared.route.host
     }
 
-    pub(super) fn action(&self) -> Action {
+    pub(crate) fn action(&self) -> Action {
         self.declared.route.action
     }
 

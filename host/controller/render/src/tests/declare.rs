@@ -201,12 +201,6 @@ fn older_object_keeps_a_contested_object() {
     assert_eq!(&*rendered.findings[0].object.as_ref().unwrap().name, "a");
 }
 
-#[test]
-fn extra_context_keeps_its_names() {
-    let unit = "{{ warn(status ~ ' ' ~ installation.namespace) }}";
-    assert_eq!(fixture(unit).context(json!({ "status": 503 })).render(ONE).findings[0].message, "503 default");
-}
-
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 

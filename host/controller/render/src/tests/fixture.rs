@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use haptic_api as api;
 use haptic_model::{MinorVersion, Rendered, traits::NoPlugins};
 use haptic_store::{Store, WatchedResource};
-use haptic_test_support::repository_path;
+use haptic_test_support::releases;
 use serde_json::Value;
 
 use crate::{FileTemplate, Inputs, MapTemplate, Memo, Quarantined, RawText, Renderer, Template, TemplateSet};
@@ -46,13 +46,13 @@ impl Fixture {
         }
     }
 
-    /// Creates a fixture from the libraries of edition v1, without the only snippets that need a plugin.
+    /// Creates a fixture from the recorded libraries of 0.1.0, which translate Ingresses without a plugin.
     pub(super) fn libraries() -> Self {
         let mut fixture = Self::new("", &[]);
         fixture.resources.clear();
         let mut extra = serde_json::Map::new();
         for name in ["base", "ssl", "ingress"] {
-            let path = repository_path(format!("host/controller/editions/libraries/v1/{name}.yaml"));
+            let path = releases::fixture("735fefbb", "libraries").join(format!("{name}.yaml"));
             let text = std::fs::read_to_string(path).unwrap();
             let library: api::HAProxyTemplateLibrary = serde_norway::from_str(&text).unwrap();
             let spec = library.spec;
@@ -68,7 +68,6 @@ impl Fixture {
             }
             extra.extend(spec.extra_context);
         }
-        fixture.set.snippets.retain(|name, _| !name.contains("unenforced"));
         fixture.set.extra_context = Value::Object(extra);
         fixture
     }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use haptic_model::{FindingCode, Rendered, Severity};
 use haptic_store::{HttpAccess, HttpContent, HttpContents, HttpEntry, HttpRequest, UrlPolicy};
-use serde_json::json;
 
 use crate::{
     Inputs, Memo, Renderer,
@@ -131,10 +130,4 @@ fn credentials_identify_a_request_and_are_never_quoted() {
         assert!(!findings(&rendered).concat().contains("secret"), "{arguments}");
         assert!(harness.memo.take_missing_http().is_empty(), "{arguments}");
     }
-}
-
-#[test]
-fn a_setting_may_be_named_http() {
-    let fixture = Fixture::new("global\n# {{ http.port }}\n", &[]).context(json!({ "http": { "port": 80 } }));
-    assert!(text(&fixture.render("{}"), "haproxy.cfg").contains("# 80"));
 }

@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use haptic_api::HAProxyTemplateLibraryStatus;
-use haptic_editions::BundledLibrary;
+use haptic_config::BundledLibrary;
 use haptic_kubernetes::{
     Api, ApiError,
     kinds::{LIBRARY, PLUGIN, StatusObject},

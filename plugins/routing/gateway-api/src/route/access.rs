@@ -86,7 +86,7 @@ impl Route<'_> {
             let hint =
                 "enforce access control in the application, or set extraContext.unenforced_access_control to close";
             translation.warn(&Finding::warning(
-                Reason::InvalidValue,
+                Reason::RouteUnprotected,
                 format!("the route is open to everybody, because {problem}"),
                 hint,
             ));

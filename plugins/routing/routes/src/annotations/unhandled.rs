@@ -73,7 +73,8 @@ pub(crate) fn report(translation: &mut Translation, input: UnhandledInput) -> Re
         };
         let message = format!("the routes are {state}, because no loaded library enforces {keys}");
         let hint = format!("{remedy}, or set extraContext.unenforced_access_control to {setting}");
-        translation.warn(&Finding::warning(Reason::InvalidValue, message, &hint).error_if(closes));
+        let reason = if closes { Reason::InvalidValue } else { Reason::RouteUnprotected };
+        translation.warn(&Finding::warning(reason, message, &hint).error_if(closes));
     }
     if let Some(keys) = list(found.misplaced) {
         let hint = "correct the prefix; if your own snippet reads the key, list it in the hook `handled-annotations`";

@@ -92,7 +92,7 @@ async fn discovers_pods_by_label_probes_them_over_tls_and_keeps_them_during_outa
     let labels = BTreeMap::from([("app", "haproxy"), ("tier", "edge")].map(|(k, v)| (k.to_owned(), v.to_owned())));
     let metrics = DiscoveryMetrics::register(&mut Registry::default());
     let source = SourceSettings::new(Jitter::random());
-    let settings = DiscoverySettings::new("edge", &labels, PORT, source, metrics)
+    let settings = DiscoverySettings::new("edge", &labels, PORT, source, metrics, None)
         .map_err(|findings| anyhow::anyhow!("{findings:?}"))?;
     let stop = CancellationToken::new();
     let (discovery, fleet) = Discovery::new(&bus, api, settings, connections(&pod), stop.clone());

@@ -22,8 +22,6 @@ pub enum ReloadReason {
     Credentials,
     /// A watched resource is now served in a different API version.
     Schema,
-    /// The pods need another edition of the libraries, because the request engine became available or unavailable.
-    Engine,
 }
 
 /// A request to build a successor.
@@ -51,7 +49,7 @@ struct PendingReload<Snapshot> {
 impl ReloadReason {
     /// Returns whether even an unchanged configuration must be loaded again.
     pub(crate) fn invalidates_snapshots(self) -> bool {
-        matches!(self, Self::Schema | Self::Engine)
+        self == Self::Schema
     }
 }
 
@@ -80,10 +78,6 @@ impl<Snapshot> ReloadAuthority<Snapshot> {
 
     pub(crate) fn schema_changed(&self) {
         self.request(ReloadReason::Schema);
-    }
-
-    pub(crate) fn engine_changed(&self) {
-        self.request(ReloadReason::Engine);
     }
 
     pub(crate) fn credentials_changed(&self) {

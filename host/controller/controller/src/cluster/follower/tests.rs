@@ -47,7 +47,8 @@ async fn start_warmer(compiled: &ActiveConfig) -> watch::Receiver<bool> {
     let bus = EventBus::new();
     let labels = BTreeMap::from([("app".to_owned(), "haproxy".to_owned())]);
     let metrics = DiscoveryMetrics::register(&mut Registry::default());
-    let settings = DiscoverySettings::new("shop", &labels, 5555, SourceSettings::new(Jitter::new(|| 0.0)), metrics);
+    let settings =
+        DiscoverySettings::new("shop", &labels, 5555, SourceSettings::new(Jitter::new(|| 0.0)), metrics, None);
     let api = FakeApi::start().await.api;
     let connect = client::connect(None);
     let (_, fleet) = Discovery::new(&bus, api, settings.unwrap(), connect, CancellationToken::new());

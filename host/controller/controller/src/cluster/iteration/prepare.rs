@@ -4,7 +4,6 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_admin::Stage;
 use haptic_config::Candidate;
-use haptic_editions::EngineUse;
 use haptic_kubernetes::{ElectionSettings, Jitter, SourceSettings};
 use haptic_model::ObjectRef;
 use haptic_pipeline::{
@@ -291,7 +290,8 @@ impl Iteration {
             gate.haproxy,
             is_leader_rx,
         );
-        self.supervisor.spawn("FollowerWarmer", warmer.with_overview(self.shared.debug_state.overview()).run());
+        let warmer = warmer.with_overview(self.shared.debug_state.overview()).with_last_served(&gate.last_served);
+        self.supervisor.spawn("FollowerWarmer", warmer.run());
         let states = feed.states();
         let own_writes = self.shared.own_writes.clone();
         let stop = self.stop.clone();
@@ -303,11 +303,6 @@ impl Iteration {
         // Findings about watched objects would outlast those objects. Every render reports them in Events.
         let is_watched = |object: &ObjectRef| resources.iter().any(|resource| resource.is_kind(&object.kind));
         accepted.warnings.retain(|warning| !warning.object.as_ref().is_some_and(is_watched));
-        // A condition names only the first warnings.
-        if let Some(warning) = candidate.engine.as_ref().and_then(EngineUse::initial_warning) {
-            tracing::warn!(target: "haptic::config", "{warning}");
-            accepted.warnings.sort_by_key(|other| *other != warning);
-        }
         let source = ConfigSource {
             objects: observed.objects.clone(),
             modules: PluginLoader::wanted(&candidate),
@@ -326,9 +321,9 @@ impl Iteration {
                 lease: candidate.cluster.leader_election.lease_name.clone(),
                 pod_labels: candidate.cluster.pod_labels.clone(),
                 check_budget: candidate.settings.check_budget,
+                min_haproxy: candidate.min_haproxy(),
             }),
             pinned: webhook::pinned(&resources, &resolution),
-            engine: candidate.engine,
             observed,
             compiled,
             quarantine,
@@ -348,6 +343,7 @@ impl Iteration {
             self.shared.agent_port,
             SourceSettings::new(Jitter::random()),
             self.shared.discovery_metrics.clone(),
+            candidate.min_haproxy(),
         )
         .map_err(|findings| LoadError::Rejected { findings, awaits_dependencies: false })?;
         let (discovery, fleet) =

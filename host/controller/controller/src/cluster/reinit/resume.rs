@@ -58,10 +58,8 @@ impl Reinitialization {
             let mut next = self.next_iteration().await;
             next.inheritance.was_active = true;
             match Box::pin(self.successor.insert(next).prepare(Attempt::LastGood(stored.clone()), None)).await {
-                Ok(()) if self.needs_other_edition() => {}
                 Ok(()) => return Ok(()),
                 Err(StartError::NotAccepted(LoadError::Unresolved(_))) => sleep(BACKOFF.initial).await,
-                Err(_) if self.shared.gate.pods_without_engine.lock().take().is_some() => self.fallback_failed = true,
                 Err(error) => return Err(error),
             }
         }

@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -109,9 +109,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
     rbac.authorization.k8s.io/aggregate-to-edit: 'true'
 rules:
 - apiGroups:
@@ -136,9 +136,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
     rbac.authorization.k8s.io/aggregate-to-view: 'true'
 rules:
 - apiGroups:
@@ -158,9 +158,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -179,9 +179,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -235,7 +235,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haptic
-        image: haptic:0.5.0
+        image: haptic:0.6.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -334,9 +334,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -391,7 +391,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.5.0-3.4
+        image: haptic-haproxy:0.6.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -504,9 +504,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   module:
     builtin:
@@ -521,19 +521,16 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   controller:
     ingressStatus:
       publishService:
         name: haptic-haproxy
     leaderElection:
-      leaseDuration: 12s
       leaseName: haptic-leader
-      renewDeadline: 8s
-      retryPeriod: 2s
   credentialsSecretRef:
     name: haptic-controller
   extraContext:
@@ -544,26 +541,26 @@ spec:
     metrics_port: 8404
     public_https_port: 443
   libraryRefs:
-  - name: base
-    revision: '1'
-  - name: ssl
-    revision: '1'
-  - name: ingress
-    revision: '1'
-  - name: routing
-    revision: '1'
-  - name: route-policies
-    revision: '1'
-  - name: route-access
-    revision: '1'
-  - name: route-rules
-    revision: '1'
-  - name: annotation-routes
-    revision: '1'
-  - name: annotations
-    revision: '1'
-  - name: metrics
-    revision: '1'
+  - bundled: true
+    name: base
+  - bundled: true
+    name: ssl
+  - bundled: true
+    name: ingress
+  - bundled: true
+    name: routing
+  - bundled: true
+    name: route-policies
+  - bundled: true
+    name: route-access
+  - bundled: true
+    name: route-rules
+  - bundled: true
+    name: annotation-routes
+  - bundled: true
+    name: annotations
+  - bundled: true
+    name: metrics
   plugins:
   - name: error-file
   podSelector:
@@ -591,176 +588,6 @@ spec:
       - edge
       resources: pods
 ---
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: annotation-routes
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: annotations
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: base
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: ingress
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: metrics
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: route-access
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: route-policies
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: route-rules
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: routing
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  annotations:
-    haptic.rs/engine-interface: '3'
-    haptic.rs/library-edition: v3
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: haptic-0.5.0
-  name: ssl
-  namespace: edge
-spec: see charts/libraries
----
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
@@ -769,9 +596,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   controller: haptic.rs/ingress
 ---
@@ -784,9 +611,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 ---
 apiVersion: v1
 kind: Pod
@@ -797,9 +624,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -815,7 +642,7 @@ spec:
       type: RuntimeDefault
   containers:
   - name: probe
-    image: haptic:0.5.0
+    image: haptic:0.6.0
     imagePullPolicy: IfNotPresent
     args:
     - probe
@@ -842,9 +669,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -863,9 +690,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -884,9 +711,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -1170,9 +997,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1191,9 +1018,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1205,9 +1032,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1219,9 +1046,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1233,9 +1060,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1247,9 +1074,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   type: LoadBalancer
   selector:
@@ -1273,9 +1100,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1297,9 +1124,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 spec:
   selector:
     app.kubernetes.io/name: haptic
@@ -1319,9 +1146,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -1332,9 +1159,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
 automountServiceAccountToken: false
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1345,9 +1172,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.5.0
+    helm.sh/chart: haptic-0.6.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:
