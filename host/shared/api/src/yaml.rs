@@ -412,8 +412,10 @@ fn scalar(text: Cow<'_, str>, style: ScalarStyle, tag: Option<&Tag>, position: P
         Some(tag) if tag.is_yaml_core_schema() && tag.suffix == "str" => return Ok(text.into()),
         Some(tag) if tag.is_yaml_core_schema() => {}
         Some(tag) if tag.handle == "!" && tag.suffix.is_empty() => return Ok(text.into()),
-        Some(tag) => {
-            return Err(InvalidYaml::new(position, format!("the tag `{}{}` is not supported", tag.handle, tag.suffix)));
+        Some(_) => {
+            // The tag is not quoted, because it may be a password that starts with `!`.
+            let error = InvalidYaml::new(position, "the tag is not supported".to_owned());
+            return Err(error.hint("quote a value that starts with `!`"));
         }
         None => {}
     }

@@ -101,6 +101,16 @@ fn limits_nesting_depth() {
 }
 
 #[test]
+fn errors_do_not_quote_a_value() {
+    for value in
+        ["!hunter2", "!a!hunter2", "!<hunter2>", "*hunter2", "&hunter2 *b", "@hunter2", "|hunter2", "\"\\hunter2\""]
+    {
+        let error = read(&format!("password: {value}\n")).unwrap_err();
+        assert!(!format!("{error:?}").contains("unter2"), "{error}");
+    }
+}
+
+#[test]
 fn rejects_unknown_tag() {
     assert!(read("a: !ruby/object {}\n").is_ok(), "tags on collections are ignored");
     assert!(read("a: !secret x\n").unwrap_err().to_string().contains("the tag"));
