@@ -237,7 +237,7 @@ impl RuntimeClient {
         commands: &[String],
         payload: Option<&str>,
     ) -> Result<Vec<RuntimeResponse>, RuntimeError> {
-        let first = commands.first().cloned().unwrap_or_default();
+        let first = response::without_entry(commands.first().map_or("", String::as_str)).to_owned();
         let mut line = String::with_capacity(SEVERITY.len() + 64 * commands.len() + payload.map_or(0, str::len));
         line.push_str(SEVERITY);
         for command in commands {

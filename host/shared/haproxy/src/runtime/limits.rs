@@ -5,6 +5,7 @@ use haptic_model::{FilePath, FileSet, Op};
 use crate::runtime::{
     RuntimeError,
     command::{Command, crt_list_add, map_add, map_chunks, map_del, pattern_adds, simple},
+    response::without_entry,
 };
 
 /// Maximum size of a request in every supported version, including its commands, payload and final line feed.
@@ -62,5 +63,5 @@ pub(crate) fn check(command: &str, size: usize, limit: usize, unit: &'static str
     if size <= limit {
         return Ok(());
     }
-    Err(RuntimeError::TooLong { command: command.chars().take(120).collect(), size, limit, unit })
+    Err(RuntimeError::TooLong { command: without_entry(command).chars().take(120).collect(), size, limit, unit })
 }

@@ -28,8 +28,19 @@ impl RuntimeResponse {
 
     pub(crate) fn to_error(&self, command: &str) -> RuntimeError {
         let response = if self.text.is_empty() { "an empty response".to_owned() } else { self.text.clone() };
-        RuntimeError::Rejected { command: command.to_owned(), response: response.chars().take(500).collect() }
+        let command = without_entry(command).to_owned();
+        RuntimeError::Rejected { command, response: response.chars().take(500).collect() }
     }
+}
+
+/// Cuts a command that edits a map off after the map's name, because the entry may be secret.
+pub(crate) fn without_entry(command: &str) -> &str {
+    if !["add map ", "set map ", "del map "].iter().any(|start| command.starts_with(start)) {
+        return command;
+    }
+
+    let words = if command.starts_with("add map @") { 4 } else { 3 };
+    command.match_indices(' ').nth(words - 1).map_or(command, |(end, _)| &command[..end])
 }
 
 /// Splits the text into responses, each terminated by an empty line. Truncated text after the last empty line is

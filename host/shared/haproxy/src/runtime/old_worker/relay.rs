@@ -83,7 +83,7 @@ impl Relay {
         for batch in batches(commands) {
             let responses = self.send(batch).await?;
             if let Some((command, response)) = batch.iter().zip(responses).find(|(_, response)| !response.is_empty()) {
-                return Err(response.to_error(without_entry(command)));
+                return Err(response.to_error(command));
             }
         }
         Ok(())
@@ -116,7 +116,7 @@ impl Relay {
             .map_err(|source| RuntimeError::Socket { socket: self.socket.clone(), source })?;
         let responses = response::frames(&String::from_utf8_lossy(&text));
         if responses.len() != commands.len() {
-            let first = without_entry(&commands[0]).to_owned();
+            let first = response::without_entry(&commands[0]).to_owned();
             return Err(RuntimeError::Unframed { expected: commands.len(), got: responses.len(), first });
         }
         Ok(responses)
@@ -137,12 +137,6 @@ fn batches(mut commands: &[String]) -> Vec<&[String]> {
         commands = rest;
     }
     batches
-}
-
-/// Cuts a command off after the map's name, because the entry may be secret.
-fn without_entry(command: &str) -> &str {
-    let words = if command.starts_with("add map @") { 4 } else { 3 };
-    command.match_indices(' ').nth(words - 1).map_or(command, |(end, _)| &command[..end])
 }
 
 // === impl Edit ===
