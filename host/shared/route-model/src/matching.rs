@@ -170,8 +170,12 @@ impl Match {
 
 impl Test {
     pub fn validate(&self) -> Result<(), String> {
-        let Self(_, _, Operator::Matches, text) = self else { return Ok(()) };
-        pattern::check_portable(text).map_err(|error| format!("the pattern {text} is not valid: {error}"))
+        let Self(subject, name, Operator::Matches, text) = self else { return Ok(()) };
+        pattern::check_portable(text).map_err(|error| match subject {
+            // The pattern is not quoted, because it may contain a credential.
+            Subject::Header | Subject::Query => format!("the pattern for {name} is not valid: {error}"),
+            Subject::Method | Subject::Path => format!("the pattern {text} is not valid: {error}"),
+        })
     }
 
     pub(crate) fn encode(&self) -> String {

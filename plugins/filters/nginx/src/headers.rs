@@ -74,7 +74,9 @@ fn more(directive: &Directive, variables: &Variables) -> Result<Vec<[String; 2]>
 
 fn header(name: &str, value: &str, variables: &Variables) -> Result<[String; 2], String> {
     if name.is_empty() || !name.chars().all(|char| char.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(char)) {
-        return Err(format!("`{}` is not a valid header name", printable(name)));
+        // Without its colon, the name includes the value, which may be a credential.
+        let shown = name.split_once(' ').map_or_else(|| name.to_owned(), |(first, _)| format!("{first} ***"));
+        return Err(format!("`{}` is not a valid header name", printable(&shown)));
     }
     if is_listed(MANAGED, &name.to_ascii_lowercase()) {
         return Err(format!("HAProxy manages the header `{name}`; remove the directive"));

@@ -78,7 +78,9 @@ pub(crate) fn condition(words: &[&str], variables: &Variables) -> Result<Conditi
     variables::name(subject)?;
     let subject = variables.text(subject, ExtraVariables::None)?;
     let (operand, groups) = if operator.contains('~') {
-        let regex = regex::parse(operand, variables)?;
+        // The operand may contain a credential.
+        let masked = |problem: String| problem.replacen(&format!("`{}`", printable(operand)), "`***`", 1);
+        let regex = regex::parse(operand, variables).map_err(masked)?;
         (regex.pattern, if operator.starts_with('!') { Vec::new() } else { regex.groups })
     } else {
         (variables.line(operand, ExtraVariables::None)?, Vec::new())

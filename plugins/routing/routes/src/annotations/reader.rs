@@ -124,7 +124,8 @@ impl<'a> TableReader<'a> {
         } else if let Some(expected) = self.set_option(annotation, key)? {
             self.is_closed |= key.access;
             if is_reported && (is_policy || !key.basic) {
-                let message = format!("{label} has the invalid value `{}`; expected {expected}", excerpt(text));
+                let shown = if may_hold_credentials(annotation.name, key) { "***".to_owned() } else { excerpt(text) };
+                let message = format!("{label} has the invalid value `{shown}`; expected {expected}");
                 self.report(Finding::warning(Reason::InvalidValue, message, hint).error_if(service.is_none()));
             }
             return Ok(());
@@ -217,10 +218,25 @@ impl<'a> TableReader<'a> {
     }
 }
 
+/// Returns whether the value of a key can contain the value of a header.
+fn may_hold_credentials(name: &str, key: &Key) -> bool {
+    match key.form.native() {
+        Some(Form::Headers | Form::Lines | Form::Body) => true,
+        Some(Form::Text | Form::Regex) | None => {
+            ["header", "snippet", "check-http"].iter().any(|word| name.contains(word))
+        }
+        Some(_) => false,
+    }
+}
+
 /// Returns the start of a value, without credentials.
 pub(super) fn excerpt(text: &str) -> String {
     let start: String = text.chars().take(MAX_CHARACTERS).collect();
-    regex!("//[^/]*@|(?i:authorization:).*").replace_all(&start, "***").chars().take(EXCERPT_CHARACTERS).collect()
+    regex!(r"//[^/]*@|\?[\w.-]+=.*|(?i:authorization:).*")
+        .replace_all(&start, "***")
+        .chars()
+        .take(EXCERPT_CHARACTERS)
+        .collect()
 }
 
 /// Returns `None` if the text or the pattern needs Unicode support.
