@@ -15,7 +15,7 @@ use haptic_haproxy::{
     runtime::describe,
 };
 use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
-use haptic_pipeline::redact::without_hashes;
+use haptic_pipeline::redact::{redact_json, redacted};
 
 #[derive(Args, Debug)]
 pub(crate) struct DiffOptions {
@@ -78,12 +78,13 @@ impl DiffOptions {
             pending: None,
         };
         let difference = diff(&next.plan, &next.files, &baseline);
-        let report = if self.output.is_json() {
-            format!("{:#}\n", json(&difference, &next.findings))
+        if self.output.is_json() {
+            let mut report = json(&difference, &next.findings);
+            redact_json(&mut report);
+            output::print(&format!("{report:#}\n"));
         } else {
-            text(&difference)
-        };
-        output::print(&without_hashes(&report));
+            output::print(&redacted(&text(&difference)));
+        }
         Ok(offline::report(&next.findings))
     }
 

@@ -19,8 +19,8 @@ use haptic_explain::{Explainer, RouteQuery, RouteTracer};
 /// `haptic explain DIR --host shop.example --path /cart` runs the request engine on the route maps. It shows the
 /// matching entry, its object, policies and servers, each step of the decision, and why an object is ignored.
 ///
-/// Passwords are masked, and files with private keys are not searched. A running controller offers the same queries on
-/// its status page and at /debug/explain.
+/// Credentials are masked, and files with private keys are not searched. A running controller offers the same queries
+/// on its status page and at /debug/explain.
 ///
 /// Exit codes: 0 = found, 1 = no matching line or route, or the manifests do not render, 2 = the command could not run.
 #[derive(Args, Debug)]

@@ -1,7 +1,6 @@
 //! `haptic render`.
 
 use std::{
-    borrow::Cow,
     fs,
     io::{self, Write as _},
     os::unix::fs::OpenOptionsExt as _,
@@ -22,7 +21,7 @@ use haptic_haproxy::engine;
 use haptic_model::{FileKind, Rendered};
 use haptic_pipeline::{
     declared::{deployed_statuses, printable_objects},
-    redact::{redacted, without_hashes},
+    redact::redacted,
 };
 use serde_json::{Value, json};
 
@@ -33,7 +32,7 @@ pub(crate) struct RenderOptions {
     manifests: Manifests,
     #[command(flatten)]
     haproxy: HaproxyChoice,
-    /// Write all rendered files to this directory instead of printing haproxy.cfg, with passwords unmasked
+    /// Write all rendered files to this directory instead of printing haproxy.cfg, with credentials unmasked
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Print this rendered file, e.g. maps/path-prefix.map, instead of haproxy.cfg
@@ -127,7 +126,7 @@ fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
     Ok(paths)
 }
 
-/// Returns the text of a file, with passwords masked.
+/// Returns the text of a file, with credentials masked.
 fn printable_file(rendered: &Rendered, wanted: &str) -> anyhow::Result<String> {
     let Some(file) = rendered.files.get(wanted) else {
         let known: Vec<&str> = rendered.files.keys().map(haptic_model::FilePath::as_str).collect();
@@ -141,8 +140,7 @@ fn printable_file(rendered: &Rendered, wanted: &str) -> anyhow::Result<String> {
         anyhow::bail!("`{wanted}` is sensitive; use --out to write it to a directory");
     }
     let text = String::from_utf8_lossy(&file.content);
-    let text = if file.kind == FileKind::Config { redacted(&text) } else { Cow::Borrowed(&*text) };
-    Ok(without_hashes(&text).into_owned())
+    Ok(redacted(&text).into_owned())
 }
 
 fn ignore_not_found(error: io::Error) -> io::Result<()> {

@@ -6,6 +6,7 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use haptic_command::{exit, output::OutputOption};
 use haptic_haproxy::{runtime::RuntimeClient, version::OLDEST};
+use haptic_pipeline::redact::redacted;
 use serde_json::json;
 
 /// The run directories of standalone mode's default state, and of a pod.
@@ -43,8 +44,8 @@ impl ShowOptions {
             format!("no HAProxy has its socket in {searched}; pass the --state of `haptic run`")
         })?;
         let response = RuntimeClient::new(&socket, OLDEST, TIMEOUT).send_one(&command).await?;
-        self.output
-            .print(&json!({ "command": command, "output": response.text }), || format!("{}\n", response.text))?;
+        let shown = redacted(&response.text);
+        self.output.print(&json!({ "command": command, "output": shown }), || format!("{shown}\n"))?;
         let has_failed = response.failed() || response.text.starts_with("Unknown command");
         Ok(if has_failed { ExitCode::from(exit::NEGATIVE_RESULT) } else { ExitCode::SUCCESS })
     }

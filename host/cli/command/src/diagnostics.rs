@@ -9,6 +9,7 @@ use std::{
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 use haptic_config::BUNDLED_LIBRARIES;
 use haptic_model::{Finding, Severity, SourceLocation};
+use haptic_pipeline::redact::public_lines;
 use parking_lot::Mutex;
 
 use crate::{markdown, output};
@@ -69,27 +70,6 @@ fn printable(text: &str) -> String {
     text.replace(char::is_control, "\u{fffd}")
 }
 
-/// Splits a manifest into lines, and withholds those that may contain a key or a password. It inspects the text,
-/// because the document may not parse.
-fn public_lines(text: &str) -> Vec<Option<String>> {
-    let lines: Vec<&str> = text.lines().collect();
-    let mut public = Vec::with_capacity(lines.len());
-    for document in lines.chunk_by(|_, next| !next.starts_with("---")) {
-        let is_secret = document.iter().any(|line| {
-            let compact = line.replace([' ', '\t', '"', '\''], "").to_lowercase();
-            let has_data = compact.split(['{', ',']).any(|field| field.trim_start_matches('-').starts_with("data:"));
-            has_data || ["kind:secret", "stringdata:", "privatekey-"].iter().any(|sign| compact.contains(sign))
-        });
-        public.extend(document.iter().map(|line| {
-            let lower = line.to_lowercase();
-            let has_credentials = ["passw", "token", "authorization", "auth "].iter().any(|word| lower.contains(word))
-                || lower.split_once("://").is_some_and(|(_, url)| url.contains(['@', '?']));
-            (!is_secret && !has_credentials).then(|| (*line).to_owned())
-        }));
-    }
-    public
-}
-
 // === impl ManifestLines ===
 
 impl ManifestLines {
@@ -118,22 +98,6 @@ mod tests {
     use haptic_model::FindingCode;
 
     use super::*;
-
-    #[test]
-    fn withholds_secrets_even_in_broken_documents() {
-        for confidential in [
-            "kind: Secret\nmetadata: hunter2",
-            "kind: Secert\ndata:\n  key: hunter2",
-            "{\"apiVersion\": \"v1\", \"stringData\" : {\"a\": \"hunter2\"}}",
-            "template: |\n  -----BEGIN EC PRIVATE KEY-----\n  hunter2",
-            "url: https://me:hunter2@registry.example/x",
-            "template: user me insecure-password hunter2",
-        ] {
-            let lines = public_lines(&format!("metadata: before\n---\n{confidential}\n---\nsecretName: after\n"));
-            let shown = lines.into_iter().flatten().collect::<String>();
-            assert!(!shown.contains("hunter2") && shown.contains("before") && shown.contains("after"), "{shown}");
-        }
-    }
 
     #[test]
     fn any_position_and_text_is_printable() {

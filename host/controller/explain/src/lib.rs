@@ -2,8 +2,8 @@
 //! which routes exist.
 //!
 //! The queries use the render's source map and plan records. HAProxy configuration text is searched and displayed but
-//! never parsed. Results contain no secrets: passwords are redacted *before* searching, so they cannot be guessed
-//! character by character, and certificates and general files are not searched at all. The status page,
+//! never parsed. Results contain no secrets: credentials are redacted *before* searching, so they cannot be
+//! guessed character by character, and certificates and general files are not searched at all. The status page,
 //! `/debug/explain` and `haptic explain` return the same results.
 
 mod effects;

@@ -1,7 +1,7 @@
 //! Finds configuration lines by number or by text, and reports their origin.
 
 use haptic_model::{CONFIG_PATH, DeclaredPart, File, FileKind, FilePath, PlanId};
-use haptic_pipeline::redact::{display_line, is_displayable, redacted, without_hashes};
+use haptic_pipeline::redact::{is_displayable, redacted};
 use haptic_util::truncate;
 use serde::Serialize;
 
@@ -29,7 +29,7 @@ pub struct LineMatch {
     pub file: FilePath,
     /// 1-based.
     pub line: u32,
-    /// The line, with passwords replaced by `***`.
+    /// The line, with credentials replaced by `***`.
     pub text: String,
     /// The header of the enclosing section, such as `backend web`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -69,7 +69,7 @@ impl Explainer<'_> {
     /// Returns haproxy.cfg without its secrets, or `None` if it contains a private key.
     pub fn config(&self) -> Option<String> {
         let file = self.rendered.files.get(CONFIG_PATH).filter(|file| is_displayable(file))?;
-        Some(without_hashes(&redacted(&String::from_utf8_lossy(&file.content))).into_owned())
+        Some(redacted(&String::from_utf8_lossy(&file.content)).into_owned())
     }
 
     fn parse_line_number<'q>(&self, query: &'q str) -> Option<(&'q str, u32)> {
@@ -88,7 +88,7 @@ impl Explainer<'_> {
         let mut section = None;
         for (number, text) in content.lines().enumerate().take(index + 1) {
             if number == index {
-                return Some(self.line_match(file, line, &display_line(file, text), section));
+                return Some(self.line_match(file, line, text, section));
             }
             track_section(file, text, &mut section);
         }
@@ -100,13 +100,10 @@ impl Explainer<'_> {
         let mut section = None;
         for (line, text) in (1..).zip(content.lines()) {
             // Redacted text must never match, or a secret could be guessed character by character.
-            if contains_ignore_case(text, needle) {
-                let text = display_line(file, text);
-                if contains_ignore_case(&text, needle) {
-                    result.total += 1;
-                    if result.matches.len() < MAX_MATCHES {
-                        result.matches.push(self.line_match(file, line, &text, section));
-                    }
+            if contains_ignore_case(text, needle) && contains_ignore_case(&redacted(text), needle) {
+                result.total += 1;
+                if result.matches.len() < MAX_MATCHES {
+                    result.matches.push(self.line_match(file, line, text, section));
                 }
             }
             track_section(file, text, &mut section);
@@ -117,8 +114,8 @@ impl Explainer<'_> {
         LineMatch {
             file: file.path.clone(),
             line,
-            text: truncate(text.trim(), MAX_LINE_BYTES),
-            section: section.map(|section| truncate(display_line(file, section).trim(), MAX_LINE_BYTES)),
+            text: truncate(redacted(text).trim(), MAX_LINE_BYTES),
+            section: section.map(|section| truncate(redacted(section).trim(), MAX_LINE_BYTES)),
             author: self.author(file, line, text, section),
         }
     }

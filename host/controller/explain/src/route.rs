@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use haptic_model::{ObjectRef, PlanId};
-use haptic_pipeline::lookups::Lookups;
+use haptic_pipeline::{lookups::Lookups, redact::redacted_value};
 use haptic_plugin_loader::{BuiltinPlugin, PluginLoader};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -155,7 +155,7 @@ pub struct ListenerRoutes {
 pub struct Candidate {
     /// The name that the library gave the route.
     pub route: String,
-    /// The tests that a request must pass, such as `header x-canary equals yes`.
+    /// The tests that a request must pass, such as `header x-canary equals ***`.
     pub conditions: Vec<String>,
     pub targets: Vec<Target>,
     /// The map entry. Its object is the first of those that share it.
@@ -201,13 +201,15 @@ impl Explainer<'_> {
         RouteResult { host: query.host.clone(), plan: self.rendered.plan.id, trace, notes }
     }
 
-    /// Sets the author of each entry, and returns their objects.
+    /// Sets the author of each entry and redacts its value. Returns their objects.
     fn add_authors(&self, trace: &mut Trace) -> BTreeSet<&ObjectRef> {
         let candidates = trace.listeners.iter_mut().flat_map(|listener| &mut listener.candidates);
         let entries = trace.entry.iter_mut().chain(candidates.map(|candidate| &mut candidate.entry));
         let add = |entry: &mut RouteEntry| {
+            let text = format!("{} {}", entry.key, entry.value);
+            entry.value = redacted_value(&entry.key, &entry.value);
             let file = self.rendered.files.get(entry.map.as_str())?;
-            entry.author = self.author(file, entry.line, &format!("{} {}", entry.key, entry.value), None);
+            entry.author = self.author(file, entry.line, &text, None);
             self.rendered.sources.origin(&entry.map, entry.line)?.object.as_ref()
         };
         entries.filter_map(add).collect()

@@ -20,7 +20,7 @@ pub(crate) use self::lint::lint;
 use crate::{
     config_check::ConfigCheckMessage,
     quarantine::RejectedUnit,
-    redact::{display_line, is_displayable, redacted},
+    redact::{is_displayable, redacted},
 };
 
 /// Maximum length of a line that a finding quotes.
@@ -205,7 +205,7 @@ pub fn read_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
 /// Returns the redacted line, or `None` if the file must not be displayed.
 fn redacted_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
     let file = rendered.files.get(file).filter(|file| is_displayable(file))?;
-    Some(truncate(&display_line(file, &text_at(file, line)?), MAX_QUOTED_BYTES))
+    Some(truncate(&redacted(&text_at(file, line)?), MAX_QUOTED_BYTES))
 }
 
 fn text_at(file: &File, line: u32) -> Option<Cow<'_, str>> {

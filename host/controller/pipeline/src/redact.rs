@@ -1,49 +1,69 @@
-//! Redacts secrets from rendered text before it is displayed.
+//! Masks the credentials in text before it is displayed, logged or published.
+
+mod config;
+mod manifests;
+mod routes;
 
 use std::{borrow::Cow, sync::LazyLock};
 
 use haptic_haproxy::sensitive;
 use haptic_model::{File, FileKind, FileSet};
 use regex::Regex;
+use serde_json::Value;
+
+pub use self::manifests::public_lines;
 
 /// The replacement for a secret.
 const MASK: &str = "***";
 
-/// Matches userlist passwords, stats page passwords and the values of authorization headers.
-static SECRETS: LazyLock<Regex> = LazyLock::new(|| {
-    let patterns = [
-        // `user NAME password HASH` or `user NAME insecure-password TEXT`. A line that HAProxy rejects still contains a
-        // secret, for example after a misspelled `password` or an unquoted space.
-        r"(?P<user>^GAP*userGAP+WORDGAP+(?:groupsGAP+WORDGAP+)?[^\sg#]\S*GAP+)WORD.*?(?P<groups>GAP+groupsGAP.*|$)",
-        // The same, quoted within a message.
-        r"(?P<quoted>(?-u:\b)userGAP+WORDGAP+(?:.*GAP)?(?:insecure-)?passwordGAP+)WORD",
-        r"(?P<auth>(?-u:\b)statsGAP+authGAP+)WORD",
-        r"(?P<header>(?:set-header|add-header|hdr)GAP+(?:proxy-)?authorizationGAP+)WORD",
-        // HAProxy quotes only an excerpt of a long line, which may start in the middle of a password.
-        r"(?P<piece>^GAP*\.\.\.).+",
-    ];
-    // A word as HAProxy tokenizes it: plain characters, escapes and quoted parts. A quote may be unterminated, because
-    // HAProxy also prints the lines that it rejects for that reason.
-    let word = r#"(?:\\.|"(?:\\.|[^"\\\n])*(?:"|\\?$)|'[^'\n]*(?:'|$)|[^\s\\"'])+"#;
-    let pattern = patterns.map(|pattern| pattern.replace("WORD", word).replace("GAP", "[ \\t]")).join("|");
-    Regex::new(&format!("(?mi){pattern}")).expect("the pattern is a constant")
-});
+/// A function that masks one kind of secret.
+type Mask = fn(&str) -> Cow<'_, str>;
 
-/// Replaces the secrets in `text` with `***`.
+/// Replaces the credentials in `text` with `***`. The text may be a rendered file, one of its lines, a runtime command,
+/// or a message that quotes one of them.
 pub fn redacted(text: &str) -> Cow<'_, str> {
-    SECRETS.replace_all(text, format!("${{user}}${{quoted}}${{auth}}${{header}}${{piece}}{MASK}${{groups}}"))
+    const MASKS: [Mask; 8] = [
+        routes::mask_fields,
+        config::mask_passwords,
+        config::mask_set_headers,
+        config::mask_replaced_headers,
+        config::mask_header_blocks,
+        config::mask_comparisons,
+        mask_hashes,
+        mask_userinfo,
+    ];
+
+    let mut shown = Cow::Borrowed(text);
+    for mask in MASKS {
+        let Cow::Owned(masked) = mask(&shown) else { continue };
+        shown = Cow::Owned(masked);
+    }
+    shown
 }
 
-/// Replaces the password hashes in any text, such as a map or a runtime command, with `***`.
-pub fn without_hashes(text: &str) -> Cow<'_, str> {
-    static HASH: LazyLock<Regex> = LazyLock::new(|| {
-        // `$` is plain, escaped for haproxy.cfg, or percent-encoded.
-        let dollar = r"(?:\$|\\+x24|%24)";
-        let crypt = format!("{dollar}(?:1|2[abxy]|5|6|y|apr1){dollar}(?:(?:[A-Za-z0-9./=]|%2F|%3D)+{dollar})+");
-        let pattern = format!(r"(?:{crypt}|\{{S?SHA\}})(?:[A-Za-z0-9./+=]|%2F){{22,}}");
-        Regex::new(&pattern).expect("the pattern is a constant")
-    });
-    HASH.replace_all(text, MASK)
+/// Redacts the value of a map entry. Only its key identifies a fragment.
+pub fn redacted_value(key: &str, value: &str) -> String {
+    let entry = format!("{key} {value}");
+    let shown = redacted(&entry);
+    shown.strip_prefix(key).and_then(|rest| rest.strip_prefix(' ')).unwrap_or(MASK).to_owned()
+}
+
+/// Redacts every string in a JSON value. An object with `key` and `value` is a map entry.
+pub fn redact_json(json: &mut Value) {
+    match json {
+        Value::String(text) => *text = redacted(text).into_owned(),
+        Value::Array(items) => items.iter_mut().for_each(redact_json),
+        Value::Object(fields) => {
+            let key = fields.get("key").and_then(Value::as_str).map(str::to_owned);
+            for (name, field) in fields {
+                match (key.as_deref(), field.as_str()) {
+                    (Some(key), Some(value)) if name == "value" => *field = Value::String(redacted_value(key, value)),
+                    _ => redact_json(field),
+                }
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
 }
 
 /// Redacts HAProxy's output about a file set, and withholds the lines about its sensitive files.
@@ -56,22 +76,36 @@ pub fn withheld(message: &str, files: &FileSet) -> Option<String> {
     sensitive::withhold(message, sensitive::in_files(files))
 }
 
-/// Returns whether the file's lines may be displayed through [`display_line`]. Certificate files contain keys, and general
+/// Returns whether the file's lines may be displayed through [`redacted`]. Certificate files contain keys, and general
 /// files may contain anything.
 pub fn is_displayable(file: &File) -> bool {
     let known = matches!(file.kind, FileKind::Config | FileKind::Map | FileKind::CrtList);
     known && !file.sensitive && str::from_utf8(&file.content).is_ok_and(|text| !has_private_key(text))
 }
 
-/// Returns a line of the file for display. Only the configuration is redacted, because only it has keywords that mark
-/// secrets.
-pub fn display_line(file: &File, line: &str) -> String {
-    if file.kind == FileKind::Config { redacted(line).into_owned() } else { line.to_owned() }
-}
-
 /// Returns whether `text` contains a PEM private key.
 pub fn has_private_key(text: &str) -> bool {
     text.contains("PRIVATE KEY-----")
+}
+
+fn mask_hashes(text: &str) -> Cow<'_, str> {
+    static HASH: LazyLock<Regex> = LazyLock::new(|| {
+        // `$` is plain, escaped for haproxy.cfg, or percent-encoded.
+        let dollar = r"(?:\$|\\+x24|%24)";
+        let crypt = format!("{dollar}(?:1|2[abxy]|5|6|y|apr1){dollar}(?:(?:[A-Za-z0-9./=]|%2F|%3D)+{dollar})+");
+        compile(&format!(r"(?:{crypt}|\{{S?SHA\}})(?:[A-Za-z0-9./+=]|%2F){{22,}}"))
+    });
+    HASH.replace_all(text, MASK)
+}
+
+/// Masks the user name and the password of each URL.
+fn mask_userinfo(text: &str) -> Cow<'_, str> {
+    static USERINFO: LazyLock<Regex> = LazyLock::new(|| compile(r#"://[^/\s"]+@"#));
+    USERINFO.replace_all(text, "://***@")
+}
+
+fn compile(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("the pattern is a constant")
 }
 
 #[cfg(test)]

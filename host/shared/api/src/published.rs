@@ -117,7 +117,7 @@ pub struct HAProxyCfgSpec {
     /// The plan ID, which identifies the whole render: this configuration and all of its auxiliary files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
-    /// The text of the configuration, with passwords replaced by `***`.
+    /// The text of the configuration, with credentials replaced by `***`.
     pub content: String,
     /// The SHA-256 digest of the content before compression.
     pub checksum: String,
@@ -183,7 +183,7 @@ pub struct HAProxyMapFileSpec {
     pub map_name: String,
     /// The path of the file, relative to the directory of `haproxy.cfg`.
     pub path: String,
-    /// The content of the file, with one entry per line.
+    /// The content of the file, with one entry per line, and credentials replaced by `***`.
     pub entries: String,
     /// The SHA-256 digest of the content before compression.
     pub checksum: String,

@@ -167,6 +167,20 @@ pub(crate) fn decode(encoded: &str) -> String {
     words::printable(&text::decode(encoded).unwrap_or_default())
 }
 
+/// Describes a test. The value of a header or a query parameter is masked, because it may be a credential.
+fn describe_test(test: &str) -> String {
+    // A fifth field is the digest of the value.
+    let mut words: Vec<_> = test.split(':').take(4).map(decode).collect();
+    if let [subject, _, _, value] = &mut words[..]
+        && matches!(subject.as_str(), "header" | "query")
+    {
+        "***".clone_into(value);
+    }
+
+    words.retain(|word| !word.is_empty());
+    words.join(" ")
+}
+
 impl Candidate {
     /// Returns `None` for a value that names no route, such as the hop to another frontend.
     fn parse(render: &mut RenderLookups<'_>, text: &str, entry: &MapEntry) -> Option<Self> {
@@ -180,12 +194,9 @@ impl Candidate {
             WeightedTarget::parse(render, weight.parse().unwrap_or(0), &target)
         };
         let targets = list.split('!').filter(|text| !text.starts_with('|')).map(weighted).collect();
-        // A fifth field is the digest of the value.
-        let words =
-            |test: &str| test.split(':').take(4).filter(|part| !part.is_empty()).map(decode).collect::<Vec<_>>();
         Some(Self {
             route,
-            conditions: tests.split('&').skip(1).map(|test| words(&expand(render, test)).join(" ")).collect(),
+            conditions: tests.split('&').skip(1).map(|test| describe_test(&expand(render, test))).collect(),
             targets,
             entry: MapEntry { map: entry.map.clone(), line: entry.line, key: entry.key.clone(), value: String::new() },
         })
@@ -203,7 +214,8 @@ impl WeightedTarget {
         let name = fields.next().unwrap_or_default();
         // The values of headers may be credentials.
         let describe = |(name, value): (&str, &str)| {
-            let is_secret = name == "policy" || name.starts_with("request_") || name.starts_with("response_");
+            let is_secret =
+                matches!(name, "policy" | "levels") || name.starts_with("request_") || name.starts_with("response_");
             if is_secret { name.to_owned() } else { format!("{name}={}", decode(value)) }
         };
         let parameters = fields.nth(1).unwrap_or_default().split('&');

@@ -129,7 +129,7 @@ fn pages_and_fragments_of_the_route_tables_are_read() {
     let candidates = trace_with(&entries.into(), json!({}))["listeners"][0]["candidates"].take();
     let first = &candidates[0];
     let targets = &candidates[0]["targets"];
-    assert_eq!((&first["route"], &first["conditions"]), (&json!("K/a/web"), &json!(["header x-a equals b"])));
+    assert_eq!((&first["route"], &first["conditions"]), (&json!("K/a/web"), &json!(["header x-a equals ***"])));
     assert_eq!((&targets[0]["weight"], &targets[1]["name"]), (&json!(3), &json!("two")));
     assert!(targets[0]["policies"][0].is_string());
     assert_eq!(candidates[1]["targets"][0]["name"], "haptic-invalid");

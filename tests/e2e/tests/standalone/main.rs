@@ -10,6 +10,7 @@ mod commands;
 mod compare;
 mod compatibility;
 mod compiler;
+mod credentials;
 mod customisation;
 mod engine_delivery;
 mod example;

@@ -63,10 +63,100 @@ fn masks_hashes_in_any_text() {
     let tail = "abcdefghijklmnopqrstu./0123456789";
     for start in ["$2b$04$", "$6$rounds=5000$salt$", "$apr1$salt$", r"\x24y\x24j9T\x24salt\x24", "%245%24s%24", "{SHA}"]
     {
-        assert_eq!(without_hashes(&format!("ann {start}{tail} rest")), "ann *** rest");
+        assert_eq!(redacted(&format!("ann {start}{tail} rest")), "ann *** rest");
     }
     let rewrite = format!("/a/(.*) /b/$1/{tail}");
-    assert_eq!(without_hashes(&rewrite), rewrite);
+    assert_eq!(redacted(&rewrite), rewrite);
+}
+
+#[test]
+fn masks_the_constant_values_of_any_header_in_rules() {
+    for (start, value, end) in [
+        ("http-request set-header X-Haptic-Note ", r"a\ hunter2", ""),
+        ("http-request add-header Cookie ", "\"a=%[src]; b=hunter2\"", " if a"),
+        ("http-request set-header X-A ", "%[str(me:hunter2),base64]", ""),
+        ("http-request set-header X-A ", "%%[hunter2]", ""),
+        ("http-request replace-value X-A ", "^hunter2$ hunter3", " if a"),
+        ("http-request add-headers-bin ", "bin(68756e74657232)", ""),
+        ("http-response add-header Set-Cookie ", "a=hunter2", ""),
+        ("http-request deny unless { req.hdr(x-a),lower -i -m str ", "hunter2 'a }' a{2}b", " } { path /a }"),
+        ("acl known req.cook(a) ", "hunter2", " # why"),
+        ("acl known http_auth_bearer -m str ", "hunter2", ""),
+        ("http-request redirect location https://", "me:hunter2", "@example.com/"),
+    ] {
+        assert_eq!(redacted(&format!("{start}{value}{end}")), format!("{start}***{end}"));
+    }
+    for line in [
+        "http-request set-header X-Forwarded-Proto https",
+        "http-request set-header X-Client %ci:%[src_port] if { req.hdr(x-a) -m found } { hdr(x-b) -f a.list }",
+        "http-request set-var(txn.a) req.hdr(x-a) if known",
+        "http-request add-headers-bin var(txn.edits)",
+        "http-after-response set-header X-Frame-Options DENY",
+    ] {
+        assert_eq!(redacted(line), line);
+    }
+}
+
+#[test]
+fn keeps_the_structure_of_a_route() {
+    for (value, expected) in [
+        ("b|a/r|body=1&request_add=BXgta2V5B2h1bnRlcjIAAA==&guard=1", "b|a/r|body=1&request_add=x-key:***&guard=1"),
+        (
+            "?1&header:a:equals:hunter2&method::equals:GET>1*b|r^?1&query:a:matches:hunter2>1*b|r",
+            "?1&header:a:equals:***&method::equals:GET>1*b|r^?1&query:a:matches:***>1*b|r",
+        ),
+        (
+            r#"b|r|policy={"auth":{"destination":{"host":"h","path":"/a?b=hunter2"},"request":[["X-A","hunter2"]]}}"#,
+            r#"b|r|policy={"auth":{"destination":{"host":"h","path":"/a?***"},"request":[["X-A","***"]]}}"#,
+        ),
+        (
+            r#"b|r|policy={"rules":[["return",302,"https://me:hunter2%40h/a"],["set","a","hunter2"]],"new":"hunter2"}"#,
+            r#"b|r|policy={"rules":[["return",302,"https://***%40h/a"],["set","***","***"]],"new":"***"}"#,
+        ),
+        (
+            r#"b|r|levels=[{"filters":"response_add=aHVudGVyMg==","response":[["a","hunter2"],["b",""]]}]"#,
+            r#"b|r|levels=[{"filters":"***","response":[["a","***"],["b",""]]}]"#,
+        ),
+        (r#"b|r|policy={"request":[["a","hunt"#, "b|r|policy=***"),
+    ] {
+        assert_eq!(redacted_value("shop.example/", value), expected);
+    }
+}
+
+#[test]
+fn masks_every_fragment_except_address_pages() {
+    let key = format!("@{}", "a".repeat(32));
+    let public = format!("{key} networks:10.0.0.0/8,::1\nl|h|/ ??1>1*b|r|policy={key}\n");
+    assert_eq!(redacted(&format!("{public}{key} ter2\n")), format!("{public}{key} ***\n"));
+    assert_eq!(redacted(&format!("add map routes.map {key} ter2")), format!("add map routes.map {key} ***"));
+
+    let mut op = serde_json::json!([{ "key": key, "value": "networks:hunter2" }]);
+    redact_json(&mut op);
+    assert_eq!(op, serde_json::json!([{ "key": key, "value": "***" }]));
+}
+
+#[test]
+fn withholds_the_confidential_lines_of_a_manifest_even_if_it_is_broken() {
+    for confidential in [
+        "kind: Secret\nmetadata: hunter2",
+        "kind: Secert\ndata:\n  key: hunter2",
+        "{\"apiVersion\": \"v1\", \"stringData\" : {\"a\": \"hunter2\"}}",
+        "template: |\n  -----BEGIN EC PRIVATE KEY-----\n  hunter2",
+        "url: https://me:hunter2@registry.example/x",
+        "template: user me insecure-password hunter2",
+        "template: http-request set-header X-A hunter2",
+        "haptic.rs/request-headers: |\n  X-A: b\n\n  X-B: hunter2",
+        "haptic.rs/requests: 'X-A: hunter2'",
+        "- headers:\n  - name: a\n    value: hunter2",
+        "{\"requestHeaderModifier\":{\"set\":[{\"value\":\"hunter2\"}]}}",
+    ] {
+        let lines = public_lines(&format!("metadata: before\n---\n{confidential}\n---\nsecretName: after\n"));
+        let shown = lines.into_iter().flatten().collect::<String>();
+        assert!(!shown.contains("hunter2") && shown.contains("before") && shown.contains("after"), "{shown}");
+    }
+
+    let lines = public_lines("frontend/40-headers:\n  template: |\n    {{ a }}\nheaders: []\nhost: a\n");
+    assert_eq!(lines.iter().map(Option::is_some).collect::<Vec<_>>(), [false, true, true, false, true]);
 }
 
 #[test]

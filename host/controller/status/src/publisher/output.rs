@@ -27,7 +27,7 @@ pub(super) const MAX_LABEL_LENGTH: usize = 63;
 pub(super) const PARTS_ANNOTATION: &str = "haptic.rs/parts";
 
 /// Increase this when the published format changes, so that the same file gets a new object.
-const FORMAT_VERSION: &str = "1";
+const FORMAT_VERSION: &str = "2";
 
 /// Identifies a published object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -219,8 +219,7 @@ impl RedactedText {
     pub(super) fn from_file(file: &File) -> Result<Self, WithheldReason> {
         classify_file(file)?;
         let text = String::from_utf8_lossy(&file.content);
-        // Only HAProxy's configuration language has keywords whose values are known to be secret.
-        Ok(Self::new(if file.kind == FileKind::Config { redacted(&text).into_owned() } else { text.into_owned() }))
+        Ok(Self::new(redacted(&text).into_owned()))
     }
 
     /// Returns the placeholder that is published instead of a withheld configuration.

@@ -202,7 +202,7 @@ async fn explain_lists_the_candidates_in_order() -> Result<()> {
     let [first, second] = [&listener["candidates"][0], &listener["candidates"][1]];
     assert_eq!(
         (&first["route"], &first["conditions"]),
-        (&json!("HTTPRoute/shop/canary"), &json!(["header x-canary equals a b"]))
+        (&json!("HTTPRoute/shop/canary"), &json!(["header x-canary equals ***"]))
     );
     assert_eq!(first["targets"][0]["filters"], json!(["request_remove", "request_add"]));
     assert_eq!(

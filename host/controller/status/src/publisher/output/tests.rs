@@ -70,6 +70,13 @@ fn private_keys_are_withheld_in_every_kind_of_file() {
 }
 
 #[test]
+fn a_published_map_has_no_header_values() {
+    let entry = "shop.example/ web|shop/web|request_add=BXgta2V5B2h1bnRlcjIAAA==\n";
+    let map = File::new(FilePath::new("maps/path-prefix.map").unwrap(), FileKind::Map, entry.to_owned());
+    assert_eq!(RedactedText::from_file(&map).unwrap().text, "shop.example/ web|shop/web|request_add=x-key:***\n");
+}
+
+#[test]
 fn part_names_derive_from_the_first_part() {
     assert_eq!((part_name("a-cfg-1f", 0), part_name("a-cfg-1f", 2)), ("a-cfg-1f".to_owned(), "a-cfg-1f-p3".to_owned()));
     assert_eq!((first_name("a-cfg-1f-p3"), first_name("a-cfg-1f"), first_name("a-p")), ("a-cfg-1f", "a-cfg-1f", "a-p"));
