@@ -13,7 +13,7 @@ spec:
       type: object
       properties:
         original_path: {description: "Sends the path to the backend as the client spelt it. Routes and access control still use the normalised one.", type: boolean}
-        raw_urls: {description: "`false` turns the setting `raw_urls` off.", type: boolean}
+        raw_urls: {description: "`false` turns the setting `raw_urls` off. Only that setting turns it on.", type: boolean}
         forwarded_host: {description: "Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it off if they pass on a client's header.", type: boolean}
         underscores_in_headers: {description: Passes request headers with `_` in their name. Otherwise they are dropped., type: boolean}
         backend_server_header: {description: Passes the backend's `Server` header. Otherwise it is dropped., type: boolean}
@@ -22,7 +22,6 @@ spec:
     server_timeout: 60s
     nginx_defaults:
       original_path: true
-      raw_urls: true
       forwarded_host: true
       underscores_in_headers: false
       backend_server_header: false
@@ -140,7 +139,7 @@ spec:
           fastcgi-index: &fastcgi {class: unsupported, text: FastCGI backends are not supported.}
           fastcgi-params-configmap: *fastcgi
           proxy-ssl-secret: {option: nginx-ssl-secret, form: secret, access: true, text: "The client certificate for the backend, and the `ca.crt` for `proxy-ssl-verify`."}
-          proxy-ssl-verify: {option: nginx-ssl-verify, values: &switch {"on": true, "true": true, "off": false, "false": false}, access: true, reload: true, text: Verifies the backend's certificate. It requires `proxy-ssl-secret`.}
+          proxy-ssl-verify: {option: nginx-ssl-verify, values: &switch {"on": true, "true": true, "off": false, "false": false}, access: true, reload: true, text: "Verifies the backend's certificate. It requires `proxy-ssl-secret`. An ExternalName is verified unless the value is `off`."}
           proxy-ssl-name: {option: nginx-ssl-name, pattern: "[A-Za-z0-9](?:[A-Za-z0-9.-]{0,251}[A-Za-z0-9])?", expected: a DNS name, text: The SNI name and the name to verify.}
           proxy-ssl-server-name: {class: no-effect, text: HAProxy always sends an SNI name.}
           proxy-ssl-verify-depth: {class: no-effect, text: HAProxy accepts a chain of any length that leads to the CA.}

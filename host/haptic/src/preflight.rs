@@ -3,7 +3,7 @@
 mod installed;
 mod live;
 
-use std::{fmt, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use clap::{ArgGroup, Args};
@@ -28,6 +28,11 @@ use crate::preflight::{
     live::{ClusterReader, Inventory, ResourceLine},
 };
 
+/// The setting that makes the bundled libraries report each server that the system's CAs verify.
+const PREFLIGHT_SETTING: &str = "_is_preflight";
+/// The reason of those reports.
+const VERIFIED_SERVER: &str = "VerifiedServer";
+
 /// Test a configuration against existing cluster objects before installing it.
 ///
 /// Run `helm template haptic charts/haptic --namespace haptic --values mine.yaml > release.yaml`, then `haptic preflight
@@ -36,6 +41,8 @@ use crate::preflight::{
 ///
 /// If a configuration with the same name and namespace is installed, a warning lists the settings that would change. An
 /// HAProxy pod whose image tag names a version that is too old for the libraries is an error.
+///
+/// The output lists the `https` URLs and ExternalNames whose certificates the system's CAs must verify.
 ///
 /// To use a dump instead, run `kubectl get ingresses,services,endpointslices,secrets -A -o yaml > DIR/all.yaml` and
 /// pass `--resources DIR`. Before an upgrade, also dump `haproxytemplateconfigs` and `pods`.
@@ -76,6 +83,8 @@ struct Report<'a> {
     resources: Vec<ResourceLine>,
     /// `None` if there is no render.
     output: Option<OutputSize>,
+    /// The URLs and names that the system's CAs verify, each with the object that uses it.
+    verified: BTreeSet<String>,
     findings: &'a [Finding],
 }
 
@@ -97,6 +106,9 @@ impl PreflightOptions {
         let mut candidate =
             objects.candidate().map_err(|errors| NegativeResult::from(offline::merged(warnings.clone(), errors)))?;
         candidate.templates.write_access.installation.standalone = false;
+        if let Some(settings) = candidate.templates.extra_context.as_object_mut() {
+            settings.insert(PREFLIGHT_SETTING.to_owned(), true.into());
+        }
         let config = Arc::clone(objects.configs.first().context("no HAProxyTemplateConfig found")?);
 
         let (binary, checkers) = self.haproxy.checkers()?;
@@ -132,7 +144,8 @@ impl PreflightOptions {
         } else {
             (None, offline::merged(loaded.findings.clone(), inventory.unreadable))
         };
-        let findings = offline::merged(findings, upgrade.findings(&inventory.installation));
+        let mut findings = offline::merged(findings, upgrade.findings(&inventory.installation));
+        let verified = take_verified_servers(&mut findings);
 
         let valid = size.is_some() && !failure::has_errors(&findings);
         let report = Report {
@@ -142,6 +155,7 @@ impl PreflightOptions {
             installed: inventory.installation.exists(),
             resources: inventory.lines,
             output: size,
+            verified,
             findings: &findings,
         };
         self.output.print(&report, || report.to_string())?;
@@ -172,6 +186,15 @@ fn render(
     }
 }
 
+fn take_verified_servers(findings: &mut Vec<Finding>) -> BTreeSet<String> {
+    let reports = findings.extract_if(.., |finding| finding.reason.as_deref() == Some(VERIFIED_SERVER));
+    let describe = |report: Finding| match report.object {
+        Some(object) => format!("{object}: {}", report.message),
+        None => report.message,
+    };
+    reports.map(describe).collect()
+}
+
 // === impl Report ===
 
 impl fmt::Display for Report<'_> {
@@ -180,6 +203,10 @@ impl fmt::Display for Report<'_> {
         let comparison = if self.installed { "compared with the installed one" } else { "no installed one was found" };
         writeln!(f, "{}: {comparison}", self.config)?;
         self.resources.iter().try_for_each(|line| line.fmt(f))?;
+        if !self.verified.is_empty() {
+            writeln!(f, "these servers need a certificate from one of the system's CAs:")?;
+            self.verified.iter().try_for_each(|server| writeln!(f, "  {server}"))?;
+        }
         let Some(OutputSize { backends, files, config_bytes, skipped_units }) = self.output else { return Ok(()) };
         writeln!(
             f,
@@ -198,12 +225,7 @@ impl OutputSize {
             files: rendered.files.len() - 1,
             config_bytes: rendered.files.get(CONFIG_PATH).map_or(0, |config| config.content.len()),
             skipped_units: rendered.failed_units.len()
-                + output
-                    .rejected
-                    .iter()
-                    .map(|rejected| &rejected.unit)
-                    .collect::<std::collections::BTreeSet<_>>()
-                    .len(),
+                + output.rejected.iter().map(|rejected| &rejected.unit).collect::<BTreeSet<_>>().len(),
         }
     }
 }

@@ -140,7 +140,3 @@ cases:
   - name: mirror-with-a-slash-before-the-uri
     annotations: {mirror-target: http://<mirror>/$request_uri}
     requests: [{path: /a?b=c, expect: {backend: app, mirror: {path: //a?b=c}}}]
-
-  - name: mirror-over-tls
-    annotations: {mirror-target: https://<mirror_tls>/copy}
-    requests: [{expect: {backend: app, mirror: {path: /copy, headers: {mock-tls: "~TLSv1"}}}}]

@@ -165,7 +165,7 @@ cases:
       - {headers: {Cookie: session=alice, Auth-Mock-Close: "1"}, expect: *failed}
 
   - name: auth-url-with-tls
-    annotations: {auth-url: "https://<auth_tls>/verify", auth-method: POST, auth-request-headers: "X-Wanted: $request_method $uri"}
+    annotations: {auth-url: "https://login-tls.<namespace>.svc:9443/verify", auth-method: POST, auth-request-headers: "X-Wanted: $request_method $uri"}
     requests:
       - {path: /a, headers: {Cookie: session=alice, X-Wanted: forged}, expect: {auth: {method: POST, headers: {x-wanted: GET /a, mock-tls: "~TLS"}}}}
       - {headers: *session, expect: {saw: {headers: {x-wanted: null, x-user: null}}}}

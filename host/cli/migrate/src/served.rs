@@ -25,6 +25,7 @@ pub(crate) struct ServedIngress<'a> {
     vocabularies: &'a Vocabularies,
     services: Vec<BTreeMap<String, String>>,
     globals: BTreeMap<String, String>,
+    has_external_name: bool,
 }
 
 /// The URL of a request.
@@ -50,6 +51,8 @@ impl<'a> ServedIngress<'a> {
         let mut all = Vec::new();
         for ingress in &selection.ingresses {
             let class = ingress.class.as_deref();
+            let mut used = ingress.services().filter_map(|name| services.get(&name));
+            let has_external_name = used.any(|service| service.value()["spec"]["type"] == "ExternalName");
             let known = haproxy_settings.find_library(ingress, selection, controller);
             for library in known.map_or_else(|| vocabularies.used_libraries(ingress), |library| vec![library]) {
                 let (globals, backends) = match library {
@@ -59,7 +62,7 @@ impl<'a> ServedIngress<'a> {
                 let found = backends.iter().filter_map(|name| services.get(name));
                 let services = found.map(|service| texts(&service.value()["metadata"]["annotations"])).collect();
                 let controller = selection.class_controller(class).or(class);
-                all.push(Self { ingress, library, controller, vocabularies, services, globals });
+                all.push(Self { ingress, library, controller, vocabularies, services, globals, has_external_name });
             }
         }
         all.sort_by_key(|served| (served.ingress.created.is_none(), &served.ingress.created));
@@ -156,6 +159,7 @@ impl<'a> ServedIngress<'a> {
                 let inherited = self.global("proxy-send-timeout").filter(|_| self.own("proxy-read-timeout").is_none());
                 Some(if longer(self.own("proxy-send-timeout")) || longer(inherited) { "longer" } else { "shorter" })
             }
+            "@external-name" => self.has_external_name.then_some("set"),
             "@paths" => self.ingress.routes().any(|(_, path)| path_text(path) != "/").then_some("below the root"),
             _ => None,
         }

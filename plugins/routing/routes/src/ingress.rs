@@ -20,6 +20,7 @@ mod rewrites;
 pub(crate) mod sharing;
 pub(crate) mod summary;
 pub(crate) mod target;
+pub(crate) mod trust;
 pub(crate) mod url;
 pub(crate) mod variables;
 

@@ -39,6 +39,11 @@ impl Translation {
         self.call("warn", message, json!({ "reason": reason, "severity": severity, "hint": hint }));
     }
 
+    /// Reports a fact to a command that selects it by `reason`. It is no finding of a step.
+    pub fn note(&mut self, message: &str, reason: &str) {
+        self.call("warn", message, json!({ "reason": reason }));
+    }
+
     /// Reports a warning only while a map has an entry with one of the keys.
     pub fn warn_while_entry(&mut self, finding: &Finding, map: &str, keys: &BTreeSet<String>) {
         let Finding { message, reason, hint, .. } = finding;

@@ -118,6 +118,25 @@ async fn preflight_checks_a_configuration_against_a_resource_dump() -> Result<()
     Ok(())
 }
 
+#[tokio::test]
+#[ignore = "make test"]
+async fn preflight_lists_the_servers_that_the_system_verifies() -> Result<()> {
+    let shop = Shop::open().await?;
+    let service = "{apiVersion: v1, kind: Service, metadata: {name: vendor, namespace: shop}, \
+        spec: {type: ExternalName, externalName: api.vendor.test}}";
+    let ingress = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: vendor, namespace: shop, \
+        annotations: {haptic.rs/backend-protocol: https}}, \
+        spec: {ingressClassName: haptic, defaultBackend: {service: {name: vendor, port: {number: 443}}}}}";
+    fs::write(shop.manifests().join("common/vendor.yaml"), format!("{service}\n---\n{ingress}\n"))?;
+
+    let config = shop.manifests().join("common").to_string_lossy().into_owned();
+    let report = haptic(&["preflight", "--config-dir", &config, "--resources", &config])?;
+
+    ensure!(report.code == 0 && report.out.contains("api.vendor.test"), "{}{}", report.out, report.err);
+    ensure!(!report.err.contains("api.vendor.test"), "the list is no finding:\n{}", report.err);
+    Ok(())
+}
+
 /// Masks numbers and profile names, which change whenever the libraries do.
 fn without_numbers(text: &str) -> String {
     let word = |word: &str| match word.strip_prefix("profile-") {

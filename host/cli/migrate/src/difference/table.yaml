@@ -7,6 +7,7 @@
 #                own:a          Not the global value.
 #                global:a       Only the global value.
 #                @send-timeout  `longer` if haptic waits for a response longer than proxy-read-timeout.
+#                @external-name Set if a backend of the Ingress is an ExternalName Service.
 #                @paths         Set if the Ingress has a path other than /.
 #              A row applies to an Ingress that sets one of the keys itself. It is listed once if the global values match.
 #              Rust code selects the rows without `when`.
@@ -32,6 +33,35 @@
   old: the controller's error page
   new: the same status with haptic's page
   hint: set error_pages
+- id: auth-certificate
+  libraries: [ingress-nginx, haproxy-ingress]
+  when: {"auth-url|global-auth-url": ^https://}
+  unless: {"auth-url|global-auth-url": &service-url '^https://[\w-]+(\.[\w-]+\.svc(\.[\w.-]*)?)?([:/?]|$)'}
+  harm: failure
+  request: GET <url>, if no public CA has issued a certificate for the host of auth-url
+  old: the service checks the request
+  new: "500"
+  hint: for a private CA, set haptic.rs/auth-ca-secret
+- id: mirror-certificate
+  libraries: [ingress-nginx]
+  when: {own:mirror-target: ^https://}
+  unless: {own:mirror-target: *service-url}
+  harm: change
+  request: GET <url>, if no public CA has issued a certificate for the host of mirror-target
+  old: the mirror gets a copy
+  new: it gets none
+  hint: for a private CA, set haptic.rs/mirror-ca-secret
+- id: external-name-certificate
+  libraries: *all
+  when: {"@external-name": ., "server-crt|secure-backends|server-ssl|backend-protocol": .}
+  unless:
+    "server-crt|secure-backends|server-ssl|backend-protocol": ^(false|http|auto_http|grpc|h1|h2|fcgi)$
+    "proxy-ssl-verify|secure-verify-ca-secret|server-ca": .
+  harm: failure
+  request: GET <url>, if no public CA has issued a certificate for the name of the ExternalName Service
+  old: the request is served
+  new: "503"
+  hint: for a private CA, set haptic.rs/backend-ca-secret
 - id: fallback-certificate
   libraries: *all
   when: {"global:--default-ssl-certificate|global:ssl-certificate": ^$}
@@ -101,6 +131,14 @@
   request: GET http://<host>/a/../b, or a path that starts like //a/b
   old: the backend gets the path as it was sent
   new: it gets /b or /a/b, and an authentication service always gets the normalised path
+- id: raw-urls
+  libraries: *nginx
+  when: {}
+  harm: detail
+  request: GET http://<host>/café over HTTP/1, from a client that does not escape bytes above 127 as browsers do
+  old: the request is served
+  new: "400"
+  hint: set raw_urls, unless a proxy in front forwards headers with invalid names
 - id: retry-after-timeout
   libraries: *nginx
   when: {global:proxy-next-upstream: ^$}

@@ -135,6 +135,22 @@ macro_rules! access {
                 access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: None,
             }
+            AuthCaSecret(auth_ca_secret: String) = "auth-ca-secret" {
+                access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                key: Some(NativeKey::form(
+                    Form::Secret,
+                    "Verifies the server of an https `auth-url` with the Secret's `ca.crt`, instead of the system's \
+                     CAs.",
+                ).may_reload().closes_if_invalid()),
+            }
+            AuthSkipTlsVerify(auth_skip_tls_verify: bool) = "auth-skip-tls-verify" {
+                access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                key: Some(NativeKey::form(
+                    Form::Boolean,
+                    "Accepts any certificate from the server of `auth-url`, unless a CA is set. Whoever poses as that \
+                     server gets the credentials and admits clients.",
+                ).closes_if_invalid()),
+            }
             AuthMethod(auth_method: String) = "auth-method" {
                 access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: Some(NativeKey::words(

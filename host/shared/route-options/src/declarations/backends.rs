@@ -76,8 +76,15 @@ macro_rules! backends {
                 key: Some(NativeKey::pattern(
                     "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?",
                     "a DNS name",
-                    "Sets the SNI name for the backend, which is also the name to verify. The default is \
-                     `SERVICE.NAMESPACE.svc`.",
+                    "Sets the SNI name for the backend. A certificate that is verified must have this name. The \
+                     default is `SERVICE.NAMESPACE.svc`, or the name of an ExternalName.",
+                ).basic()),
+            }
+            BackendSkipTlsVerify(backend_skip_tls_verify: bool) = "backend-skip-tls-verify" {
+                access: None, scope: Policy, effect: Backend, url: Ignored, neutral: Empty, needs: [],
+                key: Some(NativeKey::form(
+                    Form::Boolean,
+                    "Accepts any certificate from an ExternalName Service, unless a CA is set.",
                 ).basic()),
             }
             BackendSnippet(backend_snippet: String) = "backend-snippet" {
@@ -294,6 +301,21 @@ macro_rules! backends {
                     Form::Url,
                     "Sends a copy of each request to this URL, such as `http://test.shop.svc$request_uri`, and \
                      ignores the response.",
+                )),
+            }
+            MirrorCaSecret(mirror_ca_secret: String) = "mirror-ca-secret" {
+                access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                key: Some(NativeKey::form(
+                    Form::Secret,
+                    "Verifies the server of an https `mirror-url` with the Secret's `ca.crt`, instead of the system's \
+                     CAs.",
+                ).may_reload()),
+            }
+            MirrorSkipTlsVerify(mirror_skip_tls_verify: bool) = "mirror-skip-tls-verify" {
+                access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                key: Some(NativeKey::form(
+                    Form::Boolean,
+                    "Accepts any certificate from the server of `mirror-url`, unless a CA is set.",
                 )),
             }
             MirrorHost(mirror_host: String) = "mirror-host" {

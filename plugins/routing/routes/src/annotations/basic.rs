@@ -21,13 +21,14 @@ const DISPENSABLE: [&str; 5] = ["https-redirect", "hsts", "load-balance", "timeo
 pub(crate) const DEFAULT_BALANCE: &str = "roundrobin";
 
 /// The fields of [`BasicSettings::policy`], with their annotations and patterns.
-const POLICY: [(&str, &str, &str); 7] = [
+const POLICY: [(&str, &str, &str); 8] = [
     ("redirect", "https-redirect", BOOLEAN),
     ("hsts", "hsts", "false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?"),
     ("protocol", "backend-protocol", "http|https|h2c|h2|grpc|grpcs"),
     ("ca", "backend-ca-secret", NAME),
     ("client", "backend-client-secret", NAME),
     ("server_name", "backend-server-name", NAME),
+    ("skip_verify", "backend-skip-tls-verify", BOOLEAN),
     ("passthrough", "tls-passthrough", BOOLEAN),
 ];
 const BACKEND: [&str; 6] =

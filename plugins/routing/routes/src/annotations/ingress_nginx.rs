@@ -107,6 +107,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         limit_exempt: given.limit_exempt.or(nginx.limit_whitelist),
         bandwidth_limit: nginx.kibibytes.map(|kibibytes| kibibytes * 1024),
         backend_ca_secret: nginx.ssl_secret.clone().filter(|_| is_on(nginx.ssl_verify)),
+        backend_skip_tls_verify: (has_tls && nginx.ssl_verify == Some(false)).then_some(true),
         backend_client_optional: nginx.ssl_secret.is_some().then_some(true),
         backend_client_secret: nginx.ssl_secret,
         backend_server_name: nginx.ssl_name.filter(|_| has_tls).map(|name| name.to_ascii_lowercase()),

@@ -10,7 +10,9 @@ pub(super) fn plain(option: &str, text: &str) -> String {
     let text = text.trim();
     let lower = text.to_ascii_lowercase();
     let rewritten = match option {
-        "https-redirect" | "tls-passthrough" | "check" => values::switch(text).map(|is_on| is_on.to_string()),
+        "https-redirect" | "tls-passthrough" | "check" | "backend-skip-tls-verify" => {
+            values::switch(text).map(|is_on| is_on.to_string())
+        }
         "backend-protocol" | "backend-server-name" => Some(lower),
         "load-balance" => Some(lower.replace(['_', '-'], "").replace("iphash", "source")),
         "hsts" => hsts(text),

@@ -5,7 +5,10 @@ use translation::{Finding, Query, Reason, Result, Translation, to_text};
 
 use super::{Backend, BackendInput, BackendKind, GatewayUse, Outage, ServicePort, into_map};
 use crate::{
-    ingress::backend::{self, ProtocolInput, SecretFile},
+    ingress::{
+        backend::{self, ProtocolInput, SecretFile},
+        trust::{self, SYSTEM_CA},
+    },
     options::OptionMap,
 };
 
@@ -18,6 +21,7 @@ struct Connection<'a> {
     backend: &'a Backend,
     port: &'a ServicePort,
     server_name: String,
+    is_external: bool,
     has_health_check: bool,
 }
 
@@ -33,14 +37,33 @@ pub(super) fn keywords(
         backend,
         port,
         server_name: external.map_or_else(|| format!("{}.{}.svc", backend.service, backend.namespace), str::to_owned),
+        is_external: external.is_some(),
         has_health_check: backend.keywords.get("check").is_some_and(|check| check == true),
     };
-    match &backend.gateway {
-        Some(gateway) => connection().gateway_keywords(translation, gateway),
+    let keywords = match &backend.gateway {
+        Some(gateway) => connection().gateway_keywords(translation, gateway)?,
+        None if backend.kind == BackendKind::Shared => connection().shared_keywords(translation, app_protocol)?,
         None if backend.kind == BackendKind::Tcp || (backend.policy.is_empty() && app_protocol.is_none()) => {
-            Ok(Ok(OptionMap::new()))
+            Ok(OptionMap::new())
         }
-        None => Ok(connection().policy_keywords(translation, backend.policy.clone(), app_protocol)),
+        None => connection().policy_keywords(translation, backend.policy.clone(), app_protocol),
+    };
+
+    if external.is_some()
+        && let Ok(keywords) = &keywords
+    {
+        report_external(translation, backend, keywords);
+    }
+    Ok(keywords)
+}
+
+fn report_external(translation: &mut Translation, backend: &Backend, keywords: &OptionMap) {
+    let Some(name) = keywords.get("verifyhost").and_then(Value::as_str) else { return };
+    let subject = format!("the ExternalName {}", backend.label());
+
+    trust::report_address(translation, &subject, name, "backend-skip-tls-verify");
+    if keywords.get("ca_file").is_some_and(|file| file == SYSTEM_CA) {
+        trust::list_for_preflight(translation, &format!("{name} ({subject})"));
     }
 }
 
@@ -57,6 +80,7 @@ impl Connection<'_> {
             namespace: self.backend.namespace.clone(),
             service: self.backend.service.clone(),
             server_name: self.server_name.clone(),
+            is_external: self.is_external,
             has_check: self.has_health_check,
         });
         if let Some(finding) = protocol.problem {
@@ -81,12 +105,31 @@ impl Connection<'_> {
         outage.map_or(Ok(keywords), Err)
     }
 
+    /// Returns the keywords for a Service that an option names. Its BackendTLSPolicy wins over the other options.
+    fn shared_keywords(&self, translation: &mut Translation, app_protocol: Option<String>) -> Result<Keywords> {
+        let policy = self.tls_policy(translation)?;
+        if policy.is_null() {
+            return Ok(self.policy_keywords(translation, self.backend.policy.clone(), app_protocol));
+        }
+        if let Some(outage) = self.policy_outage(&policy) {
+            let hint = format!("fix the policy; until then {} gets no requests", self.backend.label());
+            translation.warn(&Finding::warning(Reason::UnresolvedReference, &outage.1, &hint));
+            return Ok(Err(outage));
+        }
+
+        let mut keywords = self.policy_keywords(translation, into_map(json!({ "protocol": "https" })), None);
+        if let Ok(keywords) = &mut keywords {
+            keywords.extend(self.verification(translation, &policy));
+        }
+        Ok(keywords)
+    }
+
     fn gateway_keywords(&self, translation: &mut Translation, gateway: &GatewayUse) -> Result<Keywords> {
-        let Backend { namespace, policy: given, kind, .. } = self.backend;
-        let policy = self.tls_policy(translation, gateway)?;
-        if let Some(problem) = policy["problem"][1].as_str() {
-            let message = format!("BackendTLSPolicy {namespace}/{} is invalid: {problem}", to_text(&policy["name"]));
-            return Ok(Err(Outage("InvalidBackendTLSPolicy", message)));
+        let Backend { policy: given, kind, .. } = self.backend;
+        let has_policy = gateway.has_tls_policies && gateway.protocol != "tcp";
+        let policy = if has_policy { self.tls_policy(translation)? } else { Value::Null };
+        if let Some(outage) = self.policy_outage(&policy) {
+            return Ok(Err(outage));
         }
         let named = given.get("protocol").and_then(Value::as_str);
         let is_http = *kind != BackendKind::Tcp;
@@ -125,10 +168,7 @@ impl Connection<'_> {
     }
 
     /// Returns the BackendTLSPolicy of the port or of its Service, or null.
-    fn tls_policy(&self, translation: &mut Translation, gateway: &GatewayUse) -> Result<Value> {
-        if !gateway.has_tls_policies || gateway.protocol == "tcp" {
-            return Ok(Value::Null);
-        }
+    fn tls_policy(&self, translation: &mut Translation) -> Result<Value> {
         let query =
             |port| Query::first("gateway-policies", json!([self.backend.namespace, self.backend.service, port]));
         let policies = [self.port.name.as_str().unwrap_or_default(), ""].map(|port| translation.value(query(port)));
@@ -136,10 +176,16 @@ impl Connection<'_> {
         Ok(policies.into_iter().find(|policy| !policy.is_null()).unwrap_or_default())
     }
 
+    fn policy_outage(&self, policy: &Value) -> Option<Outage> {
+        let problem = policy["problem"][1].as_str()?;
+        let name = format!("{}/{}", self.backend.namespace, to_text(&policy["name"]));
+        Some(Outage("InvalidBackendTLSPolicy", format!("BackendTLSPolicy {name} is invalid: {problem}")))
+    }
+
     fn verification(&self, translation: &mut Translation, policy: &Value) -> OptionMap {
         let file = format!("gateway_{}_{}_ca.pem", self.backend.namespace, to_text(&policy["name"]));
         let authorities = if policy["uses_system_authorities"] == true {
-            "@system-ca".into()
+            SYSTEM_CA.into()
         } else {
             translation.value(Query::new("ca-bundle", &file, policy["authorities"].clone()))
         };

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use translation::{Finding, without_nulls};
 
+use super::trust::SYSTEM_CA;
 use crate::options::{OptionMap, Options, ProxyProtocol, is_on, positive};
 
 /// The options that become rules of a backend.
@@ -46,6 +47,8 @@ pub(crate) struct ProtocolInput {
     pub(crate) namespace: String,
     pub(crate) service: String,
     pub(crate) server_name: String,
+    /// Whether DNS supplies the address, instead of the API server.
+    pub(crate) is_external: bool,
     pub(crate) has_check: bool,
 }
 
@@ -93,6 +96,7 @@ pub(crate) fn variant(options: &Options, directives: Option<&str>, plain_balance
         "client": options.backend_client_secret,
         "client_optional": options.backend_client_optional,
         "server_name": options.backend_server_name,
+        "skip_verify": is_on(options.backend_skip_tls_verify).then_some(true),
     });
     let timeouts = [options.response_timeout, options.tunnel_timeout, options.connect_timeout, options.queue_timeout];
     let has_rules = timeouts != [None; 4]
@@ -162,15 +166,22 @@ pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
     };
     let ca = file("ca_file", "ca", given("ca_key").unwrap_or("ca.crt"));
     let name = given("server_name").unwrap_or(&input.server_name);
-    let keywords = json!({
+    // A basic annotation has its value as text.
+    let skips_verification = input.policy.get("skip_verify").is_some_and(|value| value == true || value == "true");
+    let uses_system_cas = input.is_external && ca.is_none() && !skips_verification;
+    let is_verified = uses_system_cas || ca.is_some();
+    let mut keywords = json!({
         "ssl": true,
         "sni": format!("str({name})"),
         "check_sni": input.has_check.then_some(name),
         "alpn": if protocol == "https" { "http/1.1" } else { "h2" },
         "proto": (protocol != "https").then_some("h2"),
-        "verify": if ca.is_some() { "required" } else { "none" },
-        "verifyhost": ca.as_ref().map(|_| name),
+        "verify": if is_verified { "required" } else { "none" },
+        "verifyhost": is_verified.then_some(name),
     });
+    if uses_system_cas {
+        keywords["ca_file"] = SYSTEM_CA.into();
+    }
     Protocol {
         keywords: Some(keywords),
         files: ca.into_iter().chain(file("crt", "client", "tls.crt")).collect(),

@@ -8,7 +8,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Authority, Finding, Query, Reason, Result, Revocations, Translation, to_text};
 
-use super::{api_keys, facts::NamespaceHosts, passwords, url};
+use super::{
+    api_keys,
+    facts::NamespaceHosts,
+    passwords,
+    trust::{SharedProtocol, Trust},
+    url,
+};
 use crate::{
     checks::DeclaredCheck,
     options::{CertificateMode, OptionMap, Options, UserFormat, is_on},
@@ -53,8 +59,9 @@ impl References<'_> {
             url::mark_auth_endpoint(translation, if is_operators { "" } else { self.namespace }, auth, hosts);
         }
         if let Some(service) = &options.fallback_service {
+            let protocol = Trust::Default.service_protocol("http", None);
             resolved.fallback =
-                self.share_service(translation, ReferringOption("fallback-service", service), "http")?;
+                self.share_service(translation, ReferringOption("fallback-service", service), protocol)?;
         } else if options.error_statuses.as_ref().is_some_and(|statuses| !statuses.is_empty()) {
             let message = "the backend's errors are not replaced, because no Service has the error pages";
             let hint = "set haptic.rs/fallback-service or a default backend, on the Ingress or in the setting \
@@ -62,7 +69,10 @@ impl References<'_> {
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, hint));
         }
         if let Some(url) = &options.mirror_url {
-            resolved.mirror = self.locate(translation, ReferringOption("mirror-url", url), hosts)?;
+            let ca = options.mirror_ca_secret.as_deref().map(|secret| ReferringOption("mirror-ca-secret", secret));
+            if let Some(trust) = self.trust(translation, url, ca, options.mirror_skip_tls_verify)? {
+                resolved.mirror = self.locate(translation, ReferringOption("mirror-url", url), &trust, hosts)?;
+            }
         }
         Ok(resolved)
     }
@@ -101,7 +111,10 @@ impl References<'_> {
             resolved.is_closed |= !self.declare_api_keys(translation, secret)?;
         }
         if let Some(url) = &options.auth_url {
-            resolved.auth = self.locate_auth(translation, url, options.auth_service.as_deref(), hosts)?;
+            let ca = options.auth_ca_secret.as_deref().map(|secret| ReferringOption("auth-ca-secret", secret));
+            if let Some(trust) = self.trust(translation, url, ca, options.auth_skip_tls_verify)? {
+                resolved.auth = self.locate_auth(translation, url, options.auth_service.as_deref(), &trust, hosts)?;
+            }
             resolved.is_closed |= resolved.auth.is_none();
         } else if is_on(options.default_auth) && closes(translation) {
             let message = "the Ingress asks for the default authentication, but there is none";
@@ -226,15 +239,51 @@ impl References<'_> {
         Ok(Some(decoded.chain(plain.into_iter().map(|(key, value)| (key, to_text(&value)))).collect()))
     }
 
+    /// Returns the certificates that the server of a URL may have, or `None` if its CA is not usable.
+    fn trust(
+        self,
+        translation: &mut Translation,
+        url: &str,
+        ca: Option<ReferringOption<'_>>,
+        skips_verification: Option<bool>,
+    ) -> Result<Option<Trust>> {
+        let Some(source @ ReferringOption(option, secret)) = ca else {
+            return Ok(Some(if is_on(skips_verification) { Trust::Any } else { Trust::Default }));
+        };
+        if !url.starts_with("https") {
+            translation.warn(&Finding::invalid(format!("{option} is set, but its URL has no TLS"), "use an https URL"));
+            return Ok(None);
+        }
+        if !self.is_permitted(translation, "Secret", secret, source)? {
+            return Ok(None);
+        }
+
+        let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
+        let Some(authority): Option<Authority> = translation.get(Query::authority("secrets", namespace, name))? else {
+            translation.warn(&missing_secret(secret));
+            return Ok(None);
+        };
+        if let Some(problem) = authority.error {
+            let message = format!("Secret {secret} in {option} cannot verify a server: {problem}");
+            let hint = "store the CA certificates as PEM under ca.crt";
+            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
+            return Ok(None);
+        }
+        Ok(Some(Trust::Authority(format!("{namespace}/{name}"))))
+    }
+
     fn locate_auth(
         self,
         translation: &mut Translation,
         url: &str,
         service: Option<&str>,
+        trust: &Trust,
         hosts: &[String],
     ) -> Result<Option<Destination>> {
-        let Some(service) = service else { return self.locate(translation, ReferringOption("auth-url", url), hosts) };
-        let protocol = if url.starts_with("https") { "https" } else { "http" };
+        let Some(service) = service else {
+            return self.locate(translation, ReferringOption("auth-url", url), trust, hosts);
+        };
+        let protocol = trust.service_protocol(if url.starts_with("https") { "https" } else { "http" }, None);
         let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
         let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let backend = self.share_service(translation, ReferringOption("auth-service", service), protocol)?;
@@ -251,6 +300,7 @@ impl References<'_> {
         self,
         translation: &mut Translation,
         source: ReferringOption<'_>,
+        trust: &Trust,
         hosts: &[String],
     ) -> Result<Option<Destination>> {
         let domain: String = translation.get(Query::setting("external_names").field(&["cluster_domain"]))?;
@@ -261,19 +311,18 @@ impl References<'_> {
                 return Ok(None);
             }
         };
-        let Some(service) = url.service.filter(|name| url.is_internal || !service_spec(translation, name).is_null())
-        else {
-            return Ok(Some(url.remote));
-        };
+        let service = url.service.clone().filter(|name| url.is_internal || !service_spec(translation, name).is_null());
+        let Some(service) = service else { return Ok(Some(trust.remote(translation, source.0, url))) };
         if !self.is_permitted(translation, "Service", &service, source)? {
             return Ok(None);
         }
-        let shared = if url.is_pod {
-            None
-        } else {
-            share_port(translation, &service, &url.remote.port.to_string(), &url.scheme)
-        };
-        let Some(backend) = shared else { return Ok(Some(url.remote)) };
+
+        // An ExternalName is verified under its own name.
+        let server_name = (service_spec(translation, &service)["type"] != "ExternalName").then(|| url.written_name());
+        let protocol = trust.service_protocol(&url.scheme, server_name.as_deref());
+        let shared =
+            if url.is_pod { None } else { share_port(translation, &service, &url.remote.port.to_string(), protocol) };
+        let Some(backend) = shared else { return Ok(Some(trust.remote(translation, source.0, url))) };
         Ok(Some(Destination { backend, host: url.remote.host, path: url.remote.path, ..Destination::default() }))
     }
 
@@ -282,7 +331,7 @@ impl References<'_> {
         self,
         translation: &mut Translation,
         source: ReferringOption<'_>,
-        protocol: &str,
+        protocol: SharedProtocol,
     ) -> Result<Option<String>> {
         let (name, port) = source.1.split_once(':').unwrap_or((source.1, ""));
         let is_permitted = self.is_permitted(translation, "Service", name, source)?;
@@ -321,7 +370,7 @@ impl References<'_> {
 }
 
 /// Returns the backend for a port of `NAMESPACE/NAME`, which all Ingresses share. The empty port selects the first.
-fn share_port(translation: &mut Translation, service: &str, wanted: &str, protocol: &str) -> Option<String> {
+fn share_port(translation: &mut Translation, service: &str, wanted: &str, protocol: SharedProtocol) -> Option<String> {
     let spec = service_spec(translation, service);
     let (namespace, name) = service.split_once('/')?;
     let is_wanted = |port: &&Value| wanted.is_empty() || to_text(&port["port"]) == wanted || port["name"] == wanted;
@@ -334,8 +383,9 @@ fn share_port(translation: &mut Translation, service: &str, wanted: &str, protoc
         translation.warn(&Finding::warning(Reason::UnresolvedReference, format!("Service {service} {problem}"), hint));
         return None;
     };
-    translation.emit("annotation-services", json!([namespace, name, port["port"], protocol]), true.into());
-    Some(format!("{namespace}_-_{name}_{}:{protocol}", port["port"]))
+    let SharedProtocol { suffix, policy } = protocol;
+    translation.emit("annotation-services", json!([namespace, name, port["port"], suffix]), policy);
+    Some(format!("{namespace}_-_{name}_{}:{suffix}", port["port"]))
 }
 
 fn service_spec(translation: &mut Translation, service: &str) -> Value {

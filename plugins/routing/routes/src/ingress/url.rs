@@ -26,6 +26,7 @@ pub(super) fn read(
 ) -> Result<Url, Finding> {
     let Some((scheme, mut remote)) = parse(text) else {
         let shown = regex!("//[^/]*@").replace_all(text, "//***@");
+        let shown = regex!(r"\?.+").replace(&shown, "?***");
         let expected = "http:// or https://, then a DNS name, an address or $host, and a path";
         return Err(Finding::invalid(
             format!("the {option} `{shown}` is invalid; expected {expected}"),
@@ -54,6 +55,14 @@ pub(super) fn read(
         remote.name = Some(name + &domain);
     }
     Ok(Url { remote, ..url })
+}
+
+impl Url {
+    /// Returns the host name as it is written, without a port or a final dot.
+    pub(super) fn written_name(&self) -> String {
+        let name = self.remote.host.split(':').next().unwrap_or_default();
+        name.trim_matches('.').to_ascii_lowercase()
+    }
 }
 
 /// Records the host and path of an authentication URL. If that URL leads back to HAProxy, the headers that describe the

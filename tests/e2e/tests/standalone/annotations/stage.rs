@@ -89,8 +89,11 @@ impl Stage {
             ("expired", client_ca.issue(&client("expired").valid(Validity::Expired))?),
             ("mallory", other_ca.issue(&client("mallory"))?),
         ]);
-        let backend = server_ca.issue(&Subject::agent().named(BACKEND_NAME))?;
-        fs::write(directory.path().join("backend.pem"), format!("{}{}", backend.certificate, backend.key))?;
+        for (file, name) in [("backend.pem", BACKEND_NAME), ("login.pem", "login.test"), ("shadow.pem", "shadow.test")]
+        {
+            let pair = server_ca.issue(&Subject::agent().named(name))?;
+            fs::write(directory.path().join(file), format!("{}{}", pair.certificate, pair.key))?;
+        }
         fs::write(directory.path().join("client-ca.pem"), client_ca.pem())?;
 
         let mut placeholders = Placeholders::default();

@@ -107,7 +107,9 @@ fn load(directory: &str) -> Result<Vec<Source>> {
         let is_sampled =
             source.case.has_default_configuration() && SAMPLE.iter().any(|file| source.label.starts_with(file));
         let needs_only_haproxy = !source.case.oauth2_proxy && !source.mentions("gunicorn");
-        if (wants_all || is_sampled) && needs_only_haproxy && source.case.edited_library.is_none() {
+        // The release verifies no server, and lacks the options for that.
+        let is_comparable = !source.label.contains("verification.yaml");
+        if (wants_all || is_sampled) && is_comparable && needs_only_haproxy && source.case.edited_library.is_none() {
             let mut document = source.document.clone();
             document["nginx"] = Value::Null;
             sources.push(source.with_document(&source.label, document)?);
