@@ -1,6 +1,6 @@
 //! The result of a route's filters and policy.
 
-use crate::{EngineError, Field, HeaderEdits, ResponsePlan, Subrequest, response::ResponseEdit};
+use crate::{EngineError, Field, HeaderEdits, ResponsePlan, Subrequest, policy::reason_phrase, response::ResponseEdit};
 
 pub struct Decision {
     pub action: Action,
@@ -10,7 +10,7 @@ pub struct Decision {
     pub hsts: Option<String>,
     /// Whether the request has no line in the access log.
     pub is_silent: bool,
-    /// The reason for a reply with status 500.
+    /// The reason for a failure, which the caller logs.
     pub error: Option<EngineError>,
 }
 
@@ -87,6 +87,11 @@ impl Reply {
 
     pub(crate) fn error_page(status: u16) -> Self {
         Self { status, headers: Vec::new(), body: ReplyBody::ErrorPage }
+    }
+
+    pub(crate) fn from_error(error: EngineError) -> Self {
+        // HAProxy's rules have no page for 414.
+        if error == EngineError::KeyTooLong { Self::text(414, reason_phrase(414)) } else { Self::error_page(500) }
     }
 
     pub(crate) fn empty(status: u16, headers: Vec<Field>) -> Self {

@@ -29,6 +29,7 @@ use crate::{
 /// The route maps, and the services that a decision may wait for.
 pub trait Environment {
     /// Returns the value of the key, or in a [prefix map](MapName::is_prefix) that of the longest key which starts it.
+    /// A key that cannot be looked up is [`EngineError::KeyTooLong`], never a missing entry.
     fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt>;
 
     /// Returns the length of the prefix in [`MapName::PathPrefix`] that matched `key` and returned `value`.
@@ -111,7 +112,7 @@ pub enum Interrupt {
     Failed(EngineError),
 }
 
-/// A reason to respond with 500.
+/// A reason to fail a request. The status is 414 for [`Self::KeyTooLong`], and otherwise 500.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {
     #[error("a route has an unknown or invalid field")]
@@ -134,6 +135,18 @@ pub enum EngineError {
     InvalidRemoteName,
     #[error("a password is too long for its hash's rounds")]
     PasswordTooCostly,
+    #[error("the request is too long for a map lookup")]
+    KeyTooLong,
+    #[error("a route's rewrites form a cycle")]
+    RewriteCycle,
+    #[error("a route's auth-url leads back to a route with an auth-url too often")]
+    AuthCycle,
+    #[error("the authentication service has not responded")]
+    AuthUnavailable,
+    #[error("the authentication service has responded with the unexpected status {0}")]
+    AuthStatus(u16),
+    #[error("the firewall has failed")]
+    Firewall,
     #[error("a call to the proxy has failed")]
     Proxy,
 }

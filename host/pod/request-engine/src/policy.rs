@@ -64,6 +64,8 @@ struct PolicyEvaluation<'a> {
     response: ResponsePlanParts,
     target_edit: TargetEdit,
     forward: Forward,
+    /// The reason for a 500 that a step sends as an ordinary reply or denial.
+    failure: Option<EngineError>,
 }
 
 /// A reason why the request does not reach the next step.
@@ -81,7 +83,7 @@ type PolicyResult<T = ()> = Result<T, PolicyExit>;
 impl Engine {
     pub fn decide(&self, environment: &mut dyn Environment, request: &Request<'_>) -> Result<Decision, Pending> {
         let reply = |reply| Action::Reply(grpc::adapt(reply, request));
-        let failure = |error| Decision { error: Some(error), ..Decision::new(reply(Reply::error_page(500))) };
+        let failure = |error| Decision { error: Some(error), ..Decision::new(reply(Reply::from_error(error))) };
         let target = match self.target(request.parameters) {
             Ok(target) => target,
             Err(error) => return Ok(failure(error)),
@@ -105,9 +107,9 @@ impl Engine {
             Err(PolicyExit::Interrupt(interrupt)) => Err(interrupt),
         };
         let (action, error) = match action {
-            Ok(action) => (action, None),
+            Ok(action) => (action, evaluation.failure),
             Err(Interrupt::Pending) => return Err(Pending),
-            Err(Interrupt::Failed(error)) => (reply(Reply::error_page(500)), Some(error)),
+            Err(Interrupt::Failed(error)) => (reply(Reply::from_error(error)), Some(error)),
         };
         Ok(Decision { action, response, hsts, is_silent, error })
     }
@@ -142,6 +144,7 @@ impl<'a> PolicyEvaluation<'a> {
             response: ResponsePlanParts::default(),
             target_edit: TargetEdit::default(),
             forward: Forward::default(),
+            failure: None,
         }
     }
 

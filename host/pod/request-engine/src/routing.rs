@@ -12,7 +12,7 @@ use bstr::ByteSlice as _;
 use route_model::CLOSED_BACKEND;
 
 pub(crate) use self::candidates::RouteCaches;
-use crate::{Engine, Environment, HashMap, Headers, Interrupt, MapName, Request, RouteQuery, paths};
+use crate::{Engine, EngineError, Environment, HashMap, Headers, Interrupt, MapName, Request, RouteQuery, paths};
 
 /// The names that stand for the responses 404, 400, 403, 421 and 500.
 pub(crate) const DEFAULT_BACKEND: &str = "haptic-default";
@@ -111,7 +111,15 @@ impl Engine {
         let decoded = paths::escape_non_ascii(path).replace("%2F", "/").replace("%2f", "/");
         let is_decoded =
             decoded != path && Router::new(self, environment, host, &Headers::default()).has_guards(None)?;
-        Ok(if is_decoded { paths::normalize(&decoded) } else { path.to_vec() })
+        if !is_decoded {
+            return Ok(path.to_vec());
+        }
+
+        // An escape has three bytes, so the result may not fit into a variable although the request fits into a buffer.
+        if decoded.len() > self.settings.buffer_bytes() {
+            return Err(EngineError::KeyTooLong.into());
+        }
+        Ok(paths::normalize(&decoded))
     }
 
     /// Returns the shared Gateway whose wildcard route owns a host, or `-` if the Ingresses own it.

@@ -24,7 +24,7 @@ pub enum Stage {
     Client,
     /// Responds to the health check, and keeps or creates the request ID.
     Identity,
-    /// Validates an absolute URL, and normalizes the path.
+    /// Validates the form of the target, and normalizes the path.
     Target,
     /// Replaces the forwarding headers.
     Forwarding,
@@ -169,7 +169,7 @@ impl Engine {
             Err(StageExit::Decided(decision)) => Ok(Some(*decision)),
             Err(StageExit::Interrupt(Interrupt::Pending)) => Err(Pending),
             Err(StageExit::Interrupt(Interrupt::Failed(error))) => {
-                Ok(Some(Decision { error: Some(error), ..Decision::new(Action::Reply(Reply::error_page(500))) }))
+                Ok(Some(Decision { error: Some(error), ..Decision::new(Action::Reply(Reply::from_error(error))) }))
             }
         }
     }
@@ -220,7 +220,10 @@ impl StageRun<'_, '_> {
                 self.respond_to_health_check()?;
                 self.identify();
             }
-            Stage::Target => self.normalize_target()?,
+            Stage::Target => {
+                self.validate_target()?;
+                self.normalize_target()?;
+            }
             Stage::Forwarding => self.replace_forwarding_headers(),
             Stage::Key => self.set_key()?,
             Stage::Slashes => self.decode_slashes()?,
@@ -233,16 +236,26 @@ impl StageRun<'_, '_> {
         Ok(())
     }
 
-    fn normalize_target(&mut self) -> StageResult {
-        let request = &mut *self.request;
-        // HAProxy compares the two itself, unless it admits raw URLs.
-        if self.settings.admits_raw_urls
-            && request.connection.protocol == Protocol::Http1
-            && !request.url.starts_with(b"/")
-            && !inspection::agrees_with_host(request.url, request.headers.last_item("host").unwrap_or_default())
-        {
+    /// Rejects the targets for which the route's access control may not be that of the resource.
+    fn validate_target(&self) -> StageResult {
+        let request = &*self.request;
+        // A tunnel reaches every path.
+        if request.method == b"CONNECT" {
             return Err(StageExit::with_page(400));
         }
+        if request.connection.protocol != Protocol::Http1 || request.url.starts_with(b"/") || request.url == b"*" {
+            return Ok(());
+        }
+
+        // HAProxy finds no path in `http://host?a`, where a backend finds `/`. It also admits user information, in which
+        // some backends find a path, as in `http://a\admin\@host/`.
+        let host = request.headers.last_item("host").unwrap_or_default();
+        let is_valid = request.target.starts_with(b"/") && inspection::agrees_with_host(request.url, host);
+        if is_valid { Ok(()) } else { Err(StageExit::with_page(400)) }
+    }
+
+    fn normalize_target(&mut self) -> StageResult {
+        let request = &mut *self.request;
         let path = request.path();
         if !self.settings.normalizes_paths || !inspection::needs_normalizing(path) {
             return Ok(());

@@ -34,6 +34,8 @@ struct TestEnvironment {
     is_moved_path: bool,
     hides_sessions: bool,
     draw: u64,
+    /// The size of the longest key that a lookup takes.
+    max_key_bytes: Option<usize>,
     /// The default is 10.0.0.1.
     client: Option<std::net::IpAddr>,
 }
@@ -125,6 +127,9 @@ impl TestEnvironment {
 
 impl Environment for TestEnvironment {
     fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
+        if self.max_key_bytes.is_some_and(|limit| key.len() > limit) {
+            return Err(EngineError::KeyTooLong.into());
+        }
         Ok(self.entry(map, key).map(|(.., value)| value.as_str().into()))
     }
 

@@ -74,7 +74,6 @@ fn advance(lua: &Lua, worker: &WorkerThread, txn: &Txn, session: &mut EngineSess
         }
         let mut host = EngineHost::new(lua, worker, Some(txn), session);
         let Some(decision) = stages::run(&mut host, txn)? else { return Ok(host.wait) };
-        decision.error.inspect(|error| worker.warn(error));
         if decision.is_silent {
             txn.0.call_method::<()>("set_loglevel", SILENT)?;
         }
@@ -135,7 +134,7 @@ impl DecidedRequest {
     /// Polls until the request is complete or nearly fills its buffer. The rule `wait-for-body` would respond with 408
     /// after its timeout, but only that rule answers `Expect: 100-continue`.
     fn await_body(&mut self, worker: &WorkerThread, txn: &Txn) -> Result<Option<Wait>> {
-        let size: usize = txn.sample("internal_htx_size", ())?.unwrap_or(0);
+        let size = txn.buffer_bytes()?;
         let reserve =
             size.saturating_sub(worker.settings.max_header_bytes).clamp(NEARLY_FULL_BYTES.0, NEARLY_FULL_BYTES.1);
         if txn.is_complete()? || txn.sample("internal_htx_free_data", ())? <= Some(reserve) {

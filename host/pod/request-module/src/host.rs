@@ -26,7 +26,9 @@ use crate::{
     blocks::field_block,
     checks,
     session::{AwaitedService, EngineSession, ServiceResult, SleepReason, Wait},
-    subrequest, upload,
+    subrequest,
+    txn::SHORT_TEXT_BYTES,
+    upload,
 };
 
 /// A request with a longer subject waits for its namespace's turn before the first match.
@@ -172,6 +174,10 @@ impl Environment for EngineHost<'_> {
     fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
         if let Some((.., value)) = self.session.lookups.iter().find(|(name, own, _)| *name == map && own == key) {
             return Ok(value.clone());
+        }
+        // HAProxy copies the key into a buffer. It cuts one that does not fit, or reports that the map lacks it.
+        if key.len() >= SHORT_TEXT_BYTES && key.len() >= self.call(Txn::buffer_bytes)? {
+            return Err(EngineError::KeyTooLong.into());
         }
         let value = self.worker.maps.lookup(self.lua, map, key).map_err(|error| self.failure(error))?;
         if map == MapName::Credentials {

@@ -32,7 +32,7 @@ use std::{
 };
 
 use mlua::{ExternalResult as _, FromLuaMulti, Function, IntoLuaMulti, Lua, ObjectLike as _, Table};
-use request_engine::{Cache, Engine, EngineSettings, MapName, StageSettings};
+use request_engine::{Cache, Decision, Engine, EngineSettings, MapName, StageSettings};
 use serde::Deserialize;
 
 use crate::{
@@ -121,7 +121,8 @@ fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
     function: fn(&Lua, &WorkerThread, A) -> mlua::Result<R>,
 ) -> mlua::Result<Function> {
     let worker = Rc::clone(worker);
-    lua.create_function(move |lua, arguments| function(lua, &worker, arguments))
+    // HAProxy logs only the errors that are strings, and those of a module are not.
+    lua.create_function(move |lua, arguments| function(lua, &worker, arguments).inspect_err(|error| worker.warn(error)))
 }
 
 impl WorkerThread {
@@ -157,6 +158,14 @@ impl WorkerThread {
             self.engine.age_caches();
             self.patterns.age();
             self.addresses.age();
+        }
+    }
+
+    fn log_failure(&self, decision: &Decision, route: &str) {
+        match decision.error {
+            Some(error) if route.is_empty() => self.warn(error),
+            Some(error) => self.warn(format_args!("{error} (route {route})")),
+            None => {}
         }
     }
 

@@ -2,6 +2,9 @@
 //!
 //! `txn.decision` has fields that spaces separate. The first is the outcome: `forward`, `reply=STATUS`, `page=STATUS`,
 //! `upload`, or `after-STAGE` if the call ends before the decision. `txn.edits` has the header edits.
+//!
+//! The rules copy the last field to `txn.filters` unless it is empty. An action sets that variable itself, so its results
+//! end with an empty field.
 
 use bstr::ByteSlice as _;
 use memchr::{memchr_iter, memchr2};
@@ -83,6 +86,14 @@ pub(crate) fn for_converter(
     (result.len() <= SHORT_TEXT_BYTES).then_some(result)
 }
 
+/// Returns the fields of an action's decision.
+pub(crate) fn for_action(call: &EngineCall<'_>, decision: &Decision, needs: RouteNeeds) -> Vec<u8> {
+    let mut fields = Vec::new();
+    write_decision(&mut fields, call, decision, needs);
+    write_field(&mut fields, b"");
+    fields
+}
+
 /// Returns the result of a converter that defers to the action. The action must use the same seed. Otherwise a random
 /// choice that needs the action would be made again, which would skew the weights.
 pub(crate) fn pending(seed: u64) -> Vec<u8> {
@@ -96,7 +107,7 @@ pub(crate) fn read_seed(decision: &[u8]) -> Option<u64> {
 /// Returns the fields for a request that waits.
 pub(crate) fn undecided(outcome: &str, session: &EngineSession) -> Vec<u8> {
     let client = session.routed.as_ref().map_or("", |routed| &routed.variables.client);
-    format!("{} {client}", with_filters(outcome)).into()
+    format!("{} {client} ", with_filters(outcome)).into()
 }
 
 /// Returns the first three fields for a request whose filters apply.
@@ -106,7 +117,7 @@ pub(crate) fn with_filters(outcome: &str) -> String {
 
 /// Writes the first five fields, which are all that an action needs: the outcome, whether the request takes the timed
 /// hop, whether its filters apply, a new address of the client, and a new path and query.
-pub(crate) fn write_decision(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision, needs: RouteNeeds) {
+fn write_decision(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision, needs: RouteNeeds) {
     let request = &call.request;
     let last = *call.stages.end();
     let forward = if let Action::Forward(forward) = &decision.action { Some(forward) } else { None };

@@ -38,7 +38,7 @@ fn try_convert(lua: &Lua, worker: &WorkerThread, facts: &[u8], seed: u64) -> Opt
     let reply = run_stages(&mut host, &mut call)?;
     let (decision, needs) = finish(&mut host, &call, reply).ok()?;
     let result = result::for_converter(&call, &decision, needs, &worker.settings)?;
-    decision.error.inspect(|error| worker.warn(error));
+    worker.log_failure(&decision, &call.request.variables.route);
     Some(result)
 }
 
@@ -120,6 +120,8 @@ fn apply(
     decision: &Decision,
     needs: RouteNeeds,
 ) -> Result<()> {
+    worker.log_failure(decision, &call.request.variables.route);
+
     let before_upload;
     let request_edits = match &decision.action {
         Action::Forward(forward) => Some(&forward.headers),
@@ -133,8 +135,7 @@ fn apply(
     if let Some(remaining) = edits.remaining {
         txn.edit(Message::Request, remaining)?;
     }
-    let mut text = Vec::new();
-    result::write_decision(&mut text, call, decision, needs);
+    let text = result::for_action(call, decision, needs);
     action::publish(txn, decision, &result::action_variables(call, decision, edits), &text)
 }
 

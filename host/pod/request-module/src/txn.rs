@@ -67,6 +67,11 @@ impl Txn {
         self.0.raw_get::<Table>("f")?.call_method(name, arguments)
     }
 
+    /// Returns the size of the request's buffer, which is a little less than `tune.bufsize`, or 0 without HTTP.
+    pub(crate) fn buffer_bytes(&self) -> Result<usize> {
+        Ok(self.sample("internal_htx_size", ())?.unwrap_or(0))
+    }
+
     pub(crate) fn is_complete(&self) -> Result<bool> {
         Ok(self.fetch("internal_htx_has_eom", ())? == b"1")
     }

@@ -136,6 +136,9 @@ impl Frontend {
         let scheme = if request.connection.is_tls { "https" } else { "http" };
         let url = format!("{scheme}://{}{}", self.sent.authority, self.sent_target);
         environment.note(format_args!("{} {url} arrives from {}", self.sent.method, self.sent.client));
+        if self.is_oversized {
+            environment.note(format_args!("it exceeds max_header_bytes, so HAProxy may respond with 414 or 431"));
+        }
 
         let mut reply = expect_ready(self.engine.run_stages(environment, &mut request, Stage::Client..=Stage::Route));
         let tried = std::mem::take(&mut environment.tried);

@@ -36,6 +36,8 @@ pub(crate) struct Frontend {
     pub(crate) path: String,
     /// The path and the query as the client sends them.
     pub(crate) sent_target: String,
+    /// Whether the target and the headers exceed `max_header_bytes`.
+    pub(crate) is_oversized: bool,
     header_lines: String,
 }
 
@@ -52,7 +54,9 @@ impl Frontend {
             // Writing to a string cannot fail.
             let _ = writeln!(header_lines, "{name}: {value}");
         }
+        let head_bytes = sent.path.len() + sent.query.len() + header_lines.len();
         Ok(Self {
+            is_oversized: head_bytes > settings.max_target_bytes,
             engine: Engine::new(settings),
             path: normal.and_then(|path| String::from_utf8(path).ok()).unwrap_or_else(|| sent.path.clone()),
             sent_target: [&*sent.path, &sent.query].concat(),

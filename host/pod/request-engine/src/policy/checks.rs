@@ -3,7 +3,7 @@
 use route_model::Check;
 
 use super::{PolicyEvaluation, PolicyResult};
-use crate::{CheckCall, CheckResult, FirewallVerdict, HeaderEdits, Reply, response::ResponseEdit};
+use crate::{CheckCall, CheckResult, EngineError, FirewallVerdict, HeaderEdits, Reply, response::ResponseEdit};
 
 impl PolicyEvaluation<'_> {
     pub(super) fn run_checks(&mut self) -> PolicyResult {
@@ -58,6 +58,7 @@ impl PolicyEvaluation<'_> {
         let target = self.edited_target();
         match self.environment.inspect(names, &target, &self.headers)? {
             FirewallVerdict::Admitted => Ok(()),
+            FirewallVerdict::Denied(500) => Err(EngineError::Firewall.into()),
             FirewallVerdict::Denied(status) => Err(Reply::error_page(status).into()),
         }
     }

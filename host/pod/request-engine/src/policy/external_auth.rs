@@ -66,7 +66,11 @@ impl<'a> PolicyEvaluation<'a> {
             _ if status == 401 || auth.fail_any => {
                 Denial { status: 401, headers: fields_named(&response, "www-authenticate"), body: None }
             }
-            _ => Denial { status: if status == 403 { 403 } else { 500 }, ..Denial::default() },
+            403 => Denial { status, ..Denial::default() },
+            _ => {
+                self.failure = Some(EngineError::AuthStatus(status));
+                Denial { status: 500, ..Denial::default() }
+            }
         }))
     }
 
@@ -79,6 +83,7 @@ impl<'a> PolicyEvaluation<'a> {
         let marks = self.headers.last("x-haptic-depth").unwrap_or_default().to_vec();
         let mark = self.environment.mark("depth")?;
         if marks.find_iter(&mark).count() >= MAX_DEPTH {
+            self.failure = Some(EngineError::AuthCycle);
             return Ok(None);
         }
         let mut headers = self.forwardable_headers();
@@ -103,7 +108,11 @@ impl<'a> PolicyEvaluation<'a> {
             ..self.subrequest(&auth.destination, headers)?
         };
         self.fit_into_buffer(&mut request)?;
-        Ok(self.environment.fetch(&request)?)
+        let response = self.environment.fetch(&request)?;
+        if response.is_none() {
+            self.failure = Some(EngineError::AuthUnavailable);
+        }
+        Ok(response)
     }
 
     /// Makes the subrequest fit into a buffer, or responds with 414. Several headers repeat the URL, but only

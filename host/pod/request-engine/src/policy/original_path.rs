@@ -1,15 +1,20 @@
 //! Whether the backend gets the path as the client has sent it.
 
 use super::{PolicyEvaluation, PolicyResult};
-use crate::{paths, routing::Router};
+use crate::{inspection, paths, routing::Router};
 
 impl<'a> PolicyEvaluation<'a> {
     pub(super) fn decide_on_original_path(&mut self) -> PolicyResult {
         let Some(sent) = self.request.sent_target.filter(|sent| *sent != self.request.target) else { return Ok(()) };
         let is_wanted = self.target.model.policy.preserve_path
             || self.engine.settings.restores_nginx_paths && self.target.follows_nginx("path");
-        self.forward.restores_target = is_wanted && self.may_restore(paths::split_target(sent).0)?;
-        if is_wanted && !self.forward.restores_target {
+        // An operator's rule may have edited the path or the query since their normalization.
+        if !is_wanted || !is_spelling_of(sent, self.request.target) {
+            return Ok(());
+        }
+
+        self.forward.restores_target = self.may_restore(paths::split_target(sent).0)?;
+        if !self.forward.restores_target {
             self.environment.note(format_args!("the path is normalized, because its spelling could pass a guard"));
         }
         Ok(())
@@ -43,4 +48,11 @@ impl<'a> PolicyEvaluation<'a> {
         }
         Ok(true)
     }
+}
+
+/// Returns whether the normalization of `sent` results in `target`.
+fn is_spelling_of(sent: &[u8], target: &[u8]) -> bool {
+    let path = paths::split_target(sent).0;
+    let query = &sent[path.len()..];
+    inspection::normalize_path(path).is_some_and(|normal| target.strip_suffix(query) == Some(&normal[..]))
 }

@@ -8,7 +8,7 @@ use route_model::{AccessControl, Block, Filters, Policy, Rule};
 
 use super::{PolicyEvaluation, PolicyExit, PolicyResult};
 use crate::{
-    Field, Search, Subresponse, paths,
+    EngineError, Field, Search, Subresponse, paths,
     pattern::{Groups, find_groups},
     routing::{Router, TargetText},
     target::PolicyLevel,
@@ -146,6 +146,7 @@ impl<'a> PolicyEvaluation<'a> {
                 return Ok(flow);
             }
         }
+        self.failure = Some(EngineError::RewriteCycle);
         Err(self.reply(500))
     }
 

@@ -7,8 +7,8 @@ use route_model::MOVED_BACKEND;
 
 use super::{StageExit, StageResult, StageRun};
 use crate::{
-    CLOSED_PATH_BACKEND, Engine, Environment, FoundRoute, Headers, INVALID_BACKEND, Interrupt, Listener, MapName,
-    Reply, RouteQuery, TargetText,
+    CLOSED_PATH_BACKEND, Engine, EngineError, Environment, FoundRoute, Headers, INVALID_BACKEND, Interrupt, Listener,
+    MapName, Reply, RouteQuery, TargetText,
     routing::{CHALLENGE_PATH, DEFAULT_BACKEND, MISDIRECTED_BACKEND},
 };
 
@@ -99,6 +99,11 @@ impl StageRun<'_, '_> {
     pub(super) fn find_route(&mut self) -> StageResult {
         let found = match self.search() {
             Ok(found) => found,
+            Err(too_long @ Interrupt::Failed(EngineError::KeyTooLong)) => {
+                // The path may not fit into a variable either.
+                self.request.variables.path.clear();
+                return Err(too_long.into());
+            }
             Err(Interrupt::Failed(error)) => {
                 self.environment.report(error);
                 FoundRoute { target: Some(INVALID_BACKEND.into()), ..FoundRoute::default() }

@@ -86,6 +86,21 @@ fn locations_have_the_precedence_of_nginx() {
 }
 
 #[test]
+fn a_500_has_its_reason() {
+    let location = json!({ "match": "prefix", "path": "/", "block": { "rules": [["rewrite", "^", "/a", "last"]] } });
+    let authenticated = json!({ "auth": auth(json!({})) });
+    for (policy, request, error) in [
+        (json!({ "server": { "locations": [location] } }), "GET /", EngineError::RewriteCycle),
+        (authenticated.clone(), "GET /", EngineError::AuthStatus(502)),
+        (authenticated, "GET /\nx-haptic-depth: MARKMARKMARK", EngineError::AuthCycle),
+    ] {
+        let world = &mut TestEnvironment::default();
+        world.responses.push_back(Subresponse { status: 502, ..Subresponse::default() });
+        assert_eq!(world.decide(&target(json!({}), policy), request).unwrap().error, Some(error));
+    }
+}
+
+#[test]
 fn a_cycle_of_rewrites_stops_with_500() {
     let location = json!({ "match": "prefix", "path": "/", "block": { "rules": [["rewrite", "^", "/a", "last"]] } });
     assert_outcomes(

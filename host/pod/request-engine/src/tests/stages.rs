@@ -164,6 +164,64 @@ fn invalid_syntax_gets_400() {
 }
 
 #[test]
+fn a_target_needs_a_path_and_may_not_have_user_information() {
+    let engine = engine();
+    for (method, url, target, status) in [
+        ("GET", "/a", "/a", None),
+        ("GET", "http://shop.test/a@b", "/a@b", None),
+        ("OPTIONS", "*", "", None),
+        ("GET", "http://shop.test?a", "", Some(400)),
+        ("GET", r"http://a\admin\@shop.test/", "/", Some(400)),
+        ("CONNECT", "shop.test:80", "", Some(400)),
+        ("CONNECT", "/", "/", Some(400)),
+    ] {
+        let mut request = incoming("192.0.2.1", url, "host: shop.test");
+        request.method = method.as_bytes();
+        request.target = target.as_bytes().into();
+        let decision = engine.run_stages(&mut shop(), &mut request, Stage::Client..=Stage::Decision).unwrap();
+        let expected = status.map(|status| Action::Reply(Reply::error_page(status)));
+        assert_eq!(decision.map(|decision| decision.action), expected, "{method} {url}");
+    }
+}
+
+#[test]
+fn a_long_path_keeps_its_route_or_gets_414() {
+    for max_key_bytes in [Some(1000), None] {
+        let world = &mut TestEnvironment { max_key_bytes, ..shop() };
+        world.add(MapName::DecodedHosts, "shop.test", "true");
+        world.add(MapName::PathPrefix, "shop.test/admin/", "shop_admin|shop/admin");
+        let limit = max_key_bytes.unwrap_or(settings().buffer_bytes());
+        // Each unit has this many bytes in a key.
+        for (unit, bytes) in [("ä", 6), ("aä", 7)] {
+            let mut statuses = Vec::new();
+            for count in limit / bytes - 8..limit / bytes + 8 {
+                let url = format!("/admin/{}", unit.repeat(count));
+                let request = &mut incoming("192.0.2.1", &url, "host: shop.test");
+                let status = run(world, request).map(|reply| reply.status);
+                assert!(status == Some(414) || request.variables.backend == "shop_admin", "{count} of {unit}");
+                statuses.push(status);
+            }
+            statuses.dedup();
+            assert_eq!(statuses, [None, Some(414)], "{unit} with {max_key_bytes:?}");
+        }
+    }
+}
+
+#[test]
+fn the_sent_path_is_restored_only_if_no_rule_has_edited_the_target() {
+    for (edited, restores_target) in [("/a/b?c", true), ("/maintenance?c", false), ("/a/b", false), ("/a/b?d", false)] {
+        let world = &mut shop();
+        let request = &mut incoming("192.0.2.1", "/%61//b?c", "host: shop.test");
+        assert_eq!(run(world, request), None);
+        request.target = edited.as_bytes().into();
+        let Action::Forward(forward) = nginx_engine().decide_on(world, request).unwrap().action else {
+            panic!("{edited} is not forwarded")
+        };
+        assert_eq!(forward.restores_target, restores_target, "{edited}");
+    }
+}
+
+#[test]
 fn the_path_is_normalized_and_the_query_is_kept() {
     let request = &mut incoming("192.0.2.1", "/a//%62/../c?d=//%zz", "host: shop.test");
     assert_eq!(run(&mut shop(), request), None);
