@@ -14,6 +14,7 @@ anchors:
       nginx.ingress.kubernetes.io/configuration-snippet: 'more_set_headers "X-Global: 1"; if ($http_x_blocked) { return 403; }'
       nginx.ingress.kubernetes.io/default-backend: fallback/pages
   switches: &switches
+    raw_urls: true
     nginx_defaults: {original_path: false, raw_urls: false, underscores_in_headers: true, backend_server_header: true}
     header_case: [SOAPAction, X-Request-Key]
     server_timeout: 2s

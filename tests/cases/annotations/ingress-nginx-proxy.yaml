@@ -5,6 +5,7 @@ anchors:
   rejected: &rejected {status: 400, backend: none}
   stopped: &stopped {status: {400: [0, 1], 403: [0, 1]}, backend: none}
   either: &either {200: [0, 1], 400: [0, 1], 403: [0, 1]}
+  raw: &raw {raw_urls: true}
 cases:
   - name: original-path
     nginx: location / { proxy_pass http://app; }
@@ -26,7 +27,26 @@ cases:
         expect: {headers: {server: Apache/2.4.1}, saw: {path: /a/b~, headers: {api_key: 1, x-scheme: null}}}
       - {method: TRACE}
 
+  - name: strict-syntax
+    ingresses: [{paths: [/]}, {paths: [/auth], annotations: {auth-url: "http://<auth>/check$request_uri"}}]
+    requests:
+      - {path: /café, differs: HAProxy would have to accept invalid headers too., general: raw-urls, expect: *rejected}
+      - {http2: false, method: POST, headers: {"Content-Length ": 40}, expect: *rejected}
+      - {http2: false, method: POST, headers: {"Transfer-Encoding ": chunked}, expect: *rejected}
+      - {http2: false, headers: {"If-Match ": a}, expect: *rejected}
+      - {path: ["/a#b", "/a\x01", "/a\x7F"], expect: *rejected}
+      - {head: [GET / RTSP/1.0, "Host: <host>"], expect: *rejected}
+      - {head: ["CONNECT <host>:80 HTTP/1.1", "Host: <host>:80"], expect: *rejected}
+      # HTTP/2 admits these bytes, so a hop and a subrequest must too.
+      - {path: /café, http2: true, body: 100000, chunked: true, expect: {saw: {path: /café}}}
+      - {path: /auth/é, http2: true, headers: {Cookie: session=alice}}
+
+  - name: body-limit-of-an-unnormalised-path
+    annotations: {proxy-body-size: 100k}
+    requests: [{path: [/a//b, "/a//b?&body=9999999"], body: 200000, chunked: true, expect: 413}]
+
   - name: raw-utf-8
+    settings: *raw
     nginx: location / { proxy_pass http://app; }
     requests:
       - {path: /search?q=café, expect: {saw: {path: /search?q=café}}}
@@ -34,6 +54,7 @@ cases:
       - {path: /café?q=é, http2: true, expect: {saw: {path: /café?q=é}}}
 
   - name: spellings-of-a-guarded-path
+    settings: *raw
     annotations: *listed
     path_type: ImplementationSpecific
     paths: [/admin, /@me, "/v1/users:export", /café]
@@ -61,6 +82,7 @@ cases:
 
   # nginx forwards these, but a backend that resolves no dot segments would serve the guarded path.
   - name: unresolved-reading-of-a-guarded-path
+    settings: *raw
     annotations: *listed
     paths: [/admin]
     ingresses:
@@ -76,6 +98,7 @@ cases:
       - {path: ["/a/..;/admin", "/admin;a", /a/..%5Cadmin, '/a/..\admin', /a/../../admin], expect: *stopped}
 
   - name: malformed-targets
+    settings: *raw
     annotations: *listed
     paths: [/admin]
     ingresses: [{paths: [/]}, {host: open.<host>}]
@@ -91,6 +114,7 @@ cases:
       - {head: [GET http://<host>/a HTTP/1.1, "Host: <host>"], expect: {saw: {path: ~/a$}}}
 
   - name: malformed-versions
+    settings: *raw
     requests:
       - {head: [GET / HTTP/1.x, "Host: <host>"], expect: *rejected}
       - {head: [GET / HTTP/11, "Host: <host>"], expect: *rejected}
@@ -101,6 +125,7 @@ cases:
 
   # `raw_urls` relaxes the parser for the routes of every library.
   - name: malformed-headers
+    settings: *raw
     ingresses: [{paths: [/]}, {paths: [/foreign], annotations: {haproxy.org/timeout-server: 30s}}]
     requests:
       - {<<: &both {path: [/, /foreign], http2: false}, headers: {X Name: 1}, expect: {status: *either, saw: {count: [0, 1], headers: {x name: null}}}}
@@ -178,6 +203,7 @@ cases:
       - {method: TRACE, expect: {status: 405, backend: none}}
 
   - name: application-server
+    settings: *raw
     service: gunicorn
     ingresses: [{paths: [/admin], service: gunicorn, annotations: *listed}]
     nginx: |

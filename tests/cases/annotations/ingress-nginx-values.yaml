@@ -133,7 +133,7 @@ cases:
     nginx: location ~* "^/app(/|$)(.*)" { rewrite "(?i)/app(/|$)(.*)" /$2 break; proxy_pass http://app; }
     requests:
       - {path: /app/a?b, scheme: https, http2: true, expect: {saw: {path: /a?b}}}
-      - {path: /app/é, expect: {saw: {path: /%C3%A9}}}
+      - {path: /app/é, http2: true, expect: {saw: {path: /%C3%A9}}}
 
   - name: auth-secret-without-a-type
     annotations: {auth-secret: users}

@@ -6,6 +6,12 @@ defaults:
     templateSnippets:
       frontend/40-own: {template: "http-request deny if { path_beg /admin }\n"}
       ingress-retries: {template: "{% for path in ['/metrics'] %}http-request deny if { path_beg {{ path }} }\n{% endfor %}\n"}
+      frontend/05-own: {template: "http-request set-path /maintenance if { path_beg /early/ }\n"}
+      frontend/20-own: {template: "http-request set-query kept if { url_param(debug) -m found }\n"}
+      routing-path/60-own: {template: "http-request set-path /maintenance if { path_beg /keyed/ }\n"}
+      routed/20-own: {template: "http-request set-path /maintenance if { path_beg /routed/ }\n"}
+      filters/50-own: {template: "http-request set-path /maintenance if { path_beg /filtered/ }\n"}
+      filters/70-own: {template: "http-request set-path /maintenance if { path_beg /decided/ }\n"}
       global/95-own: {template: "lua-load general/own.lua\n"}
       filters/90-own: {template: "http-after-response lua.own if { status 410 }\n"}
     files:
@@ -18,6 +24,13 @@ cases:
       - {path: [/admin/../x, /admin/%2e%2e/x], expect: {saw: {path: /x}}}
       - {path: //x/admin, expect: {saw: {path: /x/admin}}}
       - {path: /a//b/./%7E, expect: {saw: {path: /a//b/./%7E}}}
+
+  - name: own-rewrite
+    annotations: {proxy-body-size: 2m}
+    requests:
+      - {path: &rewritten [/early//a, /%65arly/a, /keyed//a, /routed//a, /filtered//a, /decided//a], expect: {saw: {path: /maintenance}}}
+      - {path: *rewritten, body: 100000, chunked: true, expect: {saw: {path: /maintenance}}}
+      - {path: "/a//b?debug=1", expect: {saw: {path: "/a/b?kept"}}}
 
   - name: backend-rule
     annotations: {proxy-body-size: 2m}

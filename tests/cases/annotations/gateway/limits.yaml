@@ -25,6 +25,13 @@ cases:
     findings: [InvalidValue counted for each backend, RouteClosed]
     requests: [*closed, *open, {host: a.<host>, path: /sibling, expect: {backend: app}}]
 
+  # The engine's action handles these URLs, and the route's timeout crosses a hop.
+  - name: long-url-with-a-timeout
+    routes: [{rules: [{timeouts: {request: 30s}}, {path: /short, timeouts: {request: 1s}}]}]
+    requests:
+      - {path: [/a//<x8000><x8000><x8000>, "/a//b?<x8000><x8000><x8000><x1000><x1000><x1000><x1000>"]}
+      - {path: "/short//<x8000>?&deadline=60000&timeout=60000", headers: {Mock-Delay: 3000}, expect: 504}
+
   # The fuel runs out after a route's translation.
   - name: out-of-fuel
     edited_library: {name: gateway-routes, snippet: _gateway-route, append: *exhaust}

@@ -141,6 +141,7 @@ fn differences_of_the_controller_are_listed_once() -> Result<()> {
         "header-case",
         "forwarded-headers",
         "large-chunked-body",
+        "raw-urls",
         "connect-error-status",
         "https-redirect-slash",
     ] {

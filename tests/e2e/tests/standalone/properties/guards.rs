@@ -3,6 +3,8 @@
 //! Each round changes every site at once, while clients send spellings of the protected paths. A path may be served only
 //! while the old or the new state of its site is [`State::Open`].
 
+mod targets;
+
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};

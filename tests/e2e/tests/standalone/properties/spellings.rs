@@ -53,6 +53,10 @@ pub(super) fn request(random: &mut Rng, host: &str, path: &str) -> Request {
         };
     }
     target += if random.bool() { pick(random, &ENDS) } else { "" };
+    // The absolute form. HTTP/2 rejects it.
+    if random.u8(..10) == 0 {
+        target = format!("http://{host}{target}");
+    }
     Request { method: pick(random, &METHODS), host, target, headers: Vec::new() }
 }
 

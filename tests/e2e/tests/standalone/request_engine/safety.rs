@@ -150,6 +150,22 @@ async fn long_url(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
+async fn logged_reasons(haproxy: HaproxyBuild) -> Result<()> {
+    let copies = ("haptic.rs/request-headers", "X-Original-URI: $request_uri");
+    let shop =
+        shop_with(json!({}), &[("copy", copies), ("auth", ("haptic.rs/auth-url", "http://dead.shop.svc/"))]).await?;
+    let dead = std::net::SocketAddr::new(shop.address(40).parse()?, 9100);
+    shop.apply("dead", &[haptic_e2e::service("dead", dead, None)])?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+
+    assert_eq!(get(shop.http(), "copy.test", &format!("/{}", "a".repeat(28_000))).await?.status, 500);
+    haptic.wait_for_message(0, &["request engine", "fit into"]).await;
+
+    assert_eq!(get(shop.http(), "auth.test", "/").await?.status, 500);
+    haptic.wait_for_message(0, &["request engine", "authentication service", "shop/auth"]).await;
+    Ok(())
+}
+
 async fn cancelled_request(haproxy: HaproxyBuild) -> Result<()> {
     let spec = json!({ "extraContext": { "access_log": { "enabled": true } } });
     let shop = shop_with(spec, &[("auth", ("haptic.rs/auth-url", "http://silent.shop.svc/"))]).await?;
@@ -169,6 +185,11 @@ async fn cancelled_request(haproxy: HaproxyBuild) -> Result<()> {
 on_haproxy!(long_url:
     #[ignore = "make test-proxy"] a_long_url_passes_auth_url_on_3_2 = "3.2",
     #[ignore = "make test-proxy"] a_long_url_passes_auth_url_on_3_4 = "3.4",
+);
+
+on_haproxy!(logged_reasons:
+    #[ignore = "make test-proxy"] a_500_logs_its_reason_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"] a_500_logs_its_reason_on_3_4 = "3.4",
 );
 
 on_haproxy!(cancelled_request:
