@@ -17,6 +17,8 @@ spec:
     hard_stop_after: 1h
     connect_timeout: 1s
     lost_backend_seconds: 5
+    backend_idle_seconds: 4
+    http2_check_milliseconds: 700
     client_timeout: 50s
     server_timeout: 50s
     request_timeout: 10s
@@ -24,7 +26,7 @@ spec:
     tunnel_timeout: 1h
     dns_servers: []
     normalize_paths: true
-    raw_urls: true
+    raw_urls: false
     trusted_proxies: []
     client_address_header: X-Forwarded-For
     trusted_proxy_headers: []
@@ -88,6 +90,16 @@ spec:
       description: The timeout for each attempt to connect to a backend, including its TLS handshake.
       x-kubernetes-int-or-string: true
       format: haproxy-duration
+    backend_idle_seconds:
+      description: About how long an idle connection to a backend stays open at most. Keep it below the backends' idle timeout. 0 turns reuse off.
+      type: integer
+      minimum: 0
+      maximum: 86400
+    http2_check_milliseconds:
+      description: The interval and timeout of the connection check for HTTP/2 and gRPC endpoints without health checks. 0 turns it off.
+      type: integer
+      minimum: 0
+      maximum: 3600000
     lost_backend_seconds:
       description: How long a backend's host may leave packets unacknowledged before its connections fail. 0 leaves that to the other timeouts.
       type: integer
@@ -122,7 +134,7 @@ spec:
       description: Resolves dot segments, repeated slashes and unneeded percent-escapes before routing.
       type: boolean
     raw_urls:
-      description: Accepts bytes above 127 in the URL of an HTTP/1 request, as HTTP/2 does.
+      description: Accepts bytes above 127 in the URL of an HTTP/1 request, as HTTP/2 does. HAProxy then drops a header with an invalid name instead of rejecting the request.
       type: boolean
     trusted_proxies:
       description: The networks of proxies whose forwarding headers name the client's address and scheme.
