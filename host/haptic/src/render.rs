@@ -25,6 +25,8 @@ use haptic_pipeline::{
 };
 use serde_json::{Value, json};
 
+use crate::gitignore;
+
 #[derive(Args, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
 pub(crate) struct RenderOptions {
@@ -103,6 +105,11 @@ fn route_list(rendered: &Rendered, prepared: &Prepared) -> anyhow::Result<(Value
 
 /// Writes every file, and the request engine if they need it. Returns the paths.
 fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
+    fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
+    // Passwords and the values of headers can be in haproxy.cfg and in any map.
+    let engine_file = engine::is_needed_by(&rendered.files).then_some(engine::FILE_NAME);
+    gitignore::add(dir, rendered.files.keys().map(haptic_model::FilePath::as_str).chain(engine_file))?;
+
     let mut paths = Vec::new();
     for file in rendered.files.values() {
         let path = dir.join(file.path.as_str());
@@ -117,7 +124,7 @@ fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
         written.with_context(|| format!("writing {}", path.display()))?;
         paths.push(path.display().to_string());
     }
-    if engine::is_needed_by(&rendered.files) {
+    if engine_file.is_some() {
         let path = builtin::request_engine().write_to(dir);
         paths.push(
             path.with_context(|| format!("writing {}", dir.join(engine::FILE_NAME).display()))?.display().to_string(),

@@ -21,10 +21,28 @@ use haptic_command::{
     stop,
 };
 
-use crate::run::{cluster::ClusterArgs, standalone::StandaloneArgs};
+use crate::{
+    gitignore,
+    run::{cluster::ClusterArgs, standalone::StandaloneArgs},
+};
 
 /// Default address of the debug server in cluster mode.
 const DEBUG_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8081);
+
+/// What standalone mode creates in the state directory.
+const STATE_ENTRIES: [&str; 11] = [
+    haptic_store::SKIP_MARKER,
+    "agent",
+    "epoch",
+    "haproxy",
+    "last-good-manifests",
+    "lock",
+    "module-cache",
+    "plugin-cache",
+    "retained",
+    "run",
+    "status",
+];
 
 /// Run the controller, standalone on manifests with a local HAProxy (PATH), or in a cluster (--config).
 ///
@@ -91,6 +109,7 @@ impl RunOptions {
                 // The state directory may be inside a manifest directory, and its status files are YAML.
                 let marker = state.join(haptic_store::SKIP_MARKER);
                 fs::write(&marker, "").with_context(|| format!("writing {}", marker.display()))?;
+                gitignore::add(&state, STATE_ENTRIES)?;
                 let debug = self.debug_listen;
                 let metrics = self.cluster.metrics_listen;
                 Box::pin(self.standalone.run(self.haproxy, debug, metrics, &state, self.otlp_endpoint, self.log, stop))
