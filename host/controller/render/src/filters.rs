@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use base64::{Engine as _, prelude::BASE64_STANDARD};
+use base64::{DecodeError, Engine as _, prelude::BASE64_STANDARD};
 use haptic_model::{Digest, FindingCode, traits::FilterCall, traits::TemplateFilters};
 use minijinja::{
     Environment, Error, State, Value,
@@ -281,9 +281,16 @@ fn b64decode_or(text: &str, kwargs: Kwargs) -> Result<String, Error> {
 
 fn b64decode(text: &str) -> Result<String, Error> {
     let joined: String = text.split_ascii_whitespace().collect();
-    let bytes = BASE64_STANDARD
-        .decode(joined)
-        .map_err(|error| Cause::data(FindingCode::InvalidValue, format!("the value is not base64: {error}")))?;
+    let bytes = BASE64_STANDARD.decode(joined).map_err(|error| {
+        // The decoder's own message quotes a byte, which may be part of a Secret.
+        let problem = match error {
+            DecodeError::InvalidByte(offset, _) | DecodeError::InvalidLastSymbol { offset, .. } => {
+                format!("character {} is invalid", offset + 1)
+            }
+            DecodeError::InvalidLength(_) | DecodeError::InvalidPadding => "its length is wrong".to_owned(),
+        };
+        Cause::data(FindingCode::InvalidValue, format!("the value is not base64: {problem}"))
+    })?;
     String::from_utf8(bytes)
         .map_err(|_| Cause::data(FindingCode::InvalidValue, "the base64-decoded value is not UTF-8 text").into())
 }

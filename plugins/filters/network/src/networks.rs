@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 
-use common::cut;
 use haptic_plugin_sdk::{Arguments, FilterError};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde_json::Value;
@@ -51,23 +50,28 @@ pub(crate) fn ip_version(_: &Network, value: Value, arguments: Arguments) -> Res
 /// Parses one network or a list of networks.
 fn networks(value: &Value) -> Result<Vec<IpNet>, FilterError> {
     match value {
-        Value::Array(values) => values.iter().map(network).collect(),
+        Value::Array(values) => {
+            let numbered = (1_usize..).zip(values);
+            numbered.map(|(number, value)| parse(value).ok_or_else(|| invalid(&format!("item {number}")))).collect()
+        }
         value => Ok(vec![network(value)?]),
     }
 }
 
-/// Parses a network. A bare address is treated as a single-host network.
 fn network(value: &Value) -> Result<IpNet, FilterError> {
-    let invalid = || {
-        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let text = cut(&text);
-        FilterError::refused(format!(
-            "`{text}` is not an IP address or network; use e.g. `10.0.0.0/8` or `2001:db8::1`"
-        ))
-    };
-    let text = value.as_str().ok_or_else(invalid)?;
+    parse(value).ok_or_else(|| invalid("the value"))
+}
+
+/// Parses a network. A bare address is treated as a single-host network.
+fn parse(value: &Value) -> Option<IpNet> {
+    let text = value.as_str()?;
     if text.contains('/') {
-        return text.parse().map_err(|_| invalid());
+        return text.parse().ok();
     }
-    text.parse::<IpAddr>().map(IpNet::from).map_err(|_| invalid())
+    text.parse::<IpAddr>().map(IpNet::from).ok()
+}
+
+/// Names only the position, because lists come from ConfigMaps and URLs that the finding's reader may not read.
+fn invalid(position: &str) -> FilterError {
+    FilterError::refused(format!("{position} is not an IP address or network; use e.g. `10.0.0.0/8` or `2001:db8::1`"))
 }

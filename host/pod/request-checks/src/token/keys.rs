@@ -47,11 +47,10 @@ impl KeySet {
         };
         let mut keys = Vec::new();
         let mut skipped = Vec::new();
-        for key in listed.into_iter().filter(is_for_signatures) {
-            let id = haptic_util::truncate(&text(&key["kid"]), 64);
+        for (number, key) in (1_usize..).zip(listed).filter(|(_, key)| is_for_signatures(key)) {
             match Key::parse(key) {
                 Ok(key) => keys.push(key),
-                Err(reason) if skipped.len() < MAX_REPORTED_KEYS => skipped.push(format!("the key {id:?} {reason}")),
+                Err(reason) if skipped.len() < MAX_REPORTED_KEYS => skipped.push(format!("key {number} {reason}")),
                 Err(_) => {}
             }
         }

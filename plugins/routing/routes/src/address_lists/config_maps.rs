@@ -135,10 +135,11 @@ fn parse(content: &str) -> std::result::Result<Vec<&str>, ListProblem> {
     for (index, line) in lines.enumerate() {
         let number = index + 1;
         let items = line.split_once('#').map_or(line, |(items, _)| items);
-        for item in items.split(|c: char| c == ',' || c.is_whitespace()).filter(|item| !item.is_empty()) {
+        let items = items.split(|c: char| c == ',' || c.is_whitespace()).filter(|item| !item.is_empty());
+        for (position, item) in (1_usize..).zip(items) {
             if !text::is_network(item) {
-                let start: String = item.chars().take(64).collect();
-                let message = format!("line {number} has `{start}`, which is not an IP address or network");
+                // Whoever reads the finding may have no access to the ConfigMap.
+                let message = format!("line {number}, item {position} is not an IP address or network");
                 return Err(ListProblem::new(Reason::InvalidValue, message, "fix the ConfigMap"));
             }
             if networks.len() == MAX_NETWORKS {

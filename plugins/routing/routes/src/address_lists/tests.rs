@@ -96,6 +96,13 @@ fn an_unusable_config_map_closes_the_routes_and_is_named() {
 }
 
 #[test]
+fn a_finding_has_the_position_in_a_config_map_but_not_its_text() {
+    let policy = read_policy("allow-list-config-map", &json!("office"), with_config_map("shop", "::1\n::2, hunter2"));
+    let message = first_message(&policy);
+    assert!(message.contains("line 2, item 2") && !message.contains("hunter2"), "{message}");
+}
+
+#[test]
 fn the_operator_can_share_a_config_map() {
     let mut world = with_config_map("edge", "::1");
     world["setting shared_configmaps"] = json!(["edge/office"]);
