@@ -42,13 +42,15 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- with dig "configMap" "name" "" . -}}{{- $_ := set $releaseGrants (printf "|configmaps|%s" .) $watch -}}{{- end -}}
 {{- end -}}
 {{- end -}}
+{{- if .Values.webhook.enabled -}}
+{{- $source := printf "admissionregistration.k8s.io|validatingwebhookconfigurations|%s" (include "haptic.webhookConfiguration" .) -}}
+{{- $_ := set $cluster $source (ternary (list "get" "patch") (list "get") (eq .Values.certificates.mode "controller")) -}}
+{{- $_ := set $cluster (printf "%s-token" $source) (list "get" "patch") -}}
+{{- end -}}
 {{- if eq .Values.certificates.mode "controller" -}}
 {{- $secrets := include "haptic.secrets" . | fromYaml -}}
 {{- range ternary (list "authority" "controller" "agent" "webhook") (list "authority" "controller" "agent") .Values.webhook.enabled -}}
 {{- $_ := set $releaseGrants (printf "|secrets|%s" (get $secrets .)) (list "create" "get" "list" "patch" "update" "watch") -}}
-{{- end -}}
-{{- if .Values.webhook.enabled -}}
-{{- $_ := set $cluster (printf "admissionregistration.k8s.io|validatingwebhookconfigurations|%s-%s" $fullname $own) (list "get" "patch") -}}
 {{- end -}}
 {{- end -}}
 {{- $scopes := dict "" $cluster $own $releaseGrants -}}

@@ -22,6 +22,7 @@
 {{- if .Values.webhook.enabled -}}
 - --webhook-listen=[::]:{{ .Values.webhook.port }}
 - --webhook-tls=/webhook-tls
+- --webhook-token-for={{ include "haptic.webhookConfiguration" . }}
 {{- end -}}
 {{- end -}}
 

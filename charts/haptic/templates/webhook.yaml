@@ -99,4 +99,11 @@ webhooks:
         scope: "*"
 {{- end }}
 {{- end }}
+---
+# The controllers fill this with the webhooks of {{ include "haptic.webhookConfiguration" . }}, and put a random token into their paths.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: {{ include "haptic.webhookConfiguration" . }}-token
+  {{- include "haptic.metadata" (list . "controller" (dict "labels" .Values.webhook.labels "annotations" (dict "admissions.enforcer/disabled" "true"))) | nindent 2 }}
 {{- end }}

@@ -12,6 +12,7 @@ mod doctor;
 mod echo;
 mod embedded;
 mod explain;
+mod gitignore;
 mod init;
 mod library;
 mod ports;

@@ -26,6 +26,9 @@ pub(crate) struct RbacOptions {
     /// Name of the Role; the ClusterRole and Roles in other namespaces get the namespace as a suffix
     #[arg(long, value_name = "NAME", default_value = "haptic")]
     name: String,
+    /// ValidatingWebhookConfiguration that the controller copies, as for `haptic run` [default: no webhook]
+    #[arg(long, value_name = "NAME")]
+    webhook_token_for: Option<String>,
     #[command(flatten)]
     certificates: CertificateOptions,
     #[command(flatten)]
@@ -43,6 +46,7 @@ impl RbacOptions {
             service_account: self.service_account,
             name: self.name,
             certificates: self.certificates.names()?,
+            webhook_token_for: self.webhook_token_for,
         };
         let access = ControllerPermissions::from_objects(&objects, names).map_err(NegativeResult::from)?;
         self.output.print(&output::to_json_list(&access.manifests()), || access.yaml())?;

@@ -4,7 +4,12 @@ use std::{fs, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
-use haptic_command::{failure::NegativeResult, input::ConfigManifests, offline, output::OutputOption};
+use haptic_command::{
+    failure::NegativeResult,
+    input::ConfigManifests,
+    offline,
+    output::{self, OutputOption},
+};
 use haptic_controller::cluster::{self, WebhookConfiguration, WebhookNames};
 
 #[derive(Args, Debug)]
@@ -14,7 +19,7 @@ pub(crate) struct WebhookConfigurationOptions {
     /// Namespace of the controller, which is exempt from the webhook [default: the namespace of the configuration]
     #[arg(long, value_name = "NAMESPACE")]
     namespace: Option<String>,
-    /// Name of the ValidatingWebhookConfiguration [default: haptic-NAMESPACE]
+    /// Name of the ValidatingWebhookConfiguration; its empty copy is NAME-token [default: haptic-NAMESPACE]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// Service whose port 443 targets --webhook-listen
@@ -59,7 +64,7 @@ impl WebhookConfigurationOptions {
             ca_bundle,
         };
         let configuration = WebhookConfiguration::from_objects(&objects, names).map_err(NegativeResult::from)?;
-        self.output.print(&configuration.manifest(), || configuration.yaml())?;
+        self.output.print(&output::to_json_list(&configuration.manifests()), || configuration.yaml())?;
         Ok(ExitCode::SUCCESS)
     }
 }

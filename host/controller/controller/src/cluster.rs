@@ -72,7 +72,10 @@ pub use config::{
 pub use discovery::{Discovery, DiscoveryError, DiscoveryMetrics, DiscoverySettings};
 pub use leader::LeaderError;
 pub use rbac::{AccessNames, ControllerPermissions};
-pub use webhook::{FailurePolicy, WebhookConfiguration, WebhookHandle, WebhookNames, WebhookServer};
+pub use webhook::{
+    FailurePolicy, WebhookConfiguration, WebhookCopier, WebhookHandle, WebhookNames, WebhookServer,
+    token_configuration_name,
+};
 
 #[cfg(debug_assertions)]
 pub use fault::{HandOverFault, InvalidHandOverFault};

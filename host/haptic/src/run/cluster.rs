@@ -18,7 +18,7 @@ use haptic_command::{
     offline::{self, HaproxyChoice},
     plugin_host,
 };
-use haptic_controller::cluster::{ClusterOptions, ConfigName, WebhookServer, run_cluster};
+use haptic_controller::cluster::{ClusterOptions, ConfigName, WebhookCopier, WebhookServer, run_cluster};
 use haptic_haproxy::version::HaproxyBinary;
 use haptic_kubernetes::{Api, ClusterAccess, InCluster, Limits, connect};
 use haptic_pipeline::clock::WallClock;
@@ -59,12 +59,16 @@ pub(super) struct ClusterArgs {
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub(super) metrics_listen: Option<SocketAddr>,
     /// Serve the admission webhook on this address, using the certificate in --webhook-tls [default: disabled]
-    #[arg(long, requires_all = ["config", "webhook_tls"], value_name = "ADDRESS:PORT")]
+    #[arg(long, requires_all = ["config", "webhook_tls", "webhook_token_for"], value_name = "ADDRESS:PORT")]
     webhook_listen: Option<SocketAddr>,
     /// Directory with the webhook's tls.crt and tls.key, e.g. a mounted Secret; the files may appear or change at any
     /// time
     #[arg(long, requires = "webhook_listen", value_name = "DIR")]
     webhook_tls: Option<PathBuf>,
+    /// ValidatingWebhookConfiguration whose webhooks the controller copies to NAME-token, with a random token in their
+    /// paths; only calls with the token get findings
+    #[arg(long, requires = "webhook_listen", value_name = "NAME")]
+    webhook_token_for: Option<String>,
     #[command(flatten)]
     certificates: CertificateOptions,
     #[command(flatten)]
@@ -122,25 +126,28 @@ impl ClusterArgs {
             servers.spawn(metrics.run(shutdown.clone()));
         }
 
-        let webhook = match self.webhook_listen.zip(self.webhook_tls.clone()) {
-            Some((address, dir)) => {
+        let config = ConfigName { namespace: namespace.into(), name: config.into() };
+        let api = Api::new(client, Limits::default());
+        let webhook = match (self.webhook_listen, self.webhook_tls, self.webhook_token_for) {
+            (Some(address), Some(dir), Some(source)) => {
+                let copier = WebhookCopier::new(api.clone(), config.clone(), source);
                 let clock = WallClock::system();
-                let webhook = WebhookServer::bind(address, dir, health.clone(), clock, &registry).await;
+                let webhook = WebhookServer::bind(address, dir, copier, health.clone(), clock, &registry).await;
                 let webhook = ports::explain_address_in_use(webhook, address, "--webhook-listen")?;
                 let handle = webhook.handle();
                 servers.spawn(webhook.run(shutdown.clone()));
                 Some(handle)
             }
-            None => None,
+            _ => None,
         };
         if let Some(exporter) = exporter {
             servers.spawn(exporter.run(shutdown.clone()));
         }
 
         let options = ClusterOptions {
-            config: ConfigName { namespace: namespace.into(), name: config.into() },
+            config,
             identity: identity.into(),
-            api: Api::new(client, Limits::default()),
+            api,
             state_dir: state.to_owned(),
             checkers,
             haproxy: newest,

@@ -3,6 +3,7 @@
 use std::{fs, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::{
@@ -37,9 +38,12 @@ pub fn enable_webhook(object: &mut Value) {
         }
     }
     if object["kind"] == "Deployment" && object["metadata"]["name"] == "haptic" {
+        let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
+        let token = Value::from(format!("--webhook-token-for=haptic-{namespace}"));
         let pod = &mut object["spec"]["template"]["spec"];
         let container = &mut pod["containers"][0];
         push(&mut container["args"], ["--webhook-listen=0.0.0.0:9443", "--webhook-tls=/webhook"].map(Value::from));
+        push(&mut container["args"], [token]);
         let metrics = Value::from("--metrics-listen=0.0.0.0:9090");
         if container["args"].as_array().is_some_and(|args| !args.contains(&metrics)) {
             push(&mut container["args"], [metrics]);
@@ -53,7 +57,7 @@ pub fn enable_webhook(object: &mut Value) {
 // === impl Webhook ===
 
 impl<'a> Webhook<'a> {
-    /// Creates the Service and, as the chart does, an empty Secret.
+    /// Creates the Service, the permissions and, as the chart does, an empty Secret.
     pub async fn prepare(stack: &'a Stack) -> Result<Self> {
         let system = stack.env.system();
         let service = json!({
@@ -68,7 +72,32 @@ impl<'a> Webhook<'a> {
         });
         stack.env.objects.apply(&service).await?;
         stack.env.objects.apply(&secret).await?;
-        Ok(Self { stack, name: format!("haptic-{system}") })
+        let webhook = Self { stack, name: format!("haptic-{system}") };
+        webhook.permit().await?;
+        Ok(webhook)
+    }
+
+    /// Returns the name of the ValidatingWebhookConfiguration that has the token.
+    pub fn copy_name(&self) -> String {
+        format!("{}-token", self.name)
+    }
+
+    async fn permit(&self) -> Result<()> {
+        let name = self.copy_name();
+        let role = json!({
+            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": { "name": name },
+            "rules": [{
+                "apiGroups": ["admissionregistration.k8s.io"], "resources": ["validatingwebhookconfigurations"],
+                "resourceNames": [self.name, name], "verbs": ["get", "patch"],
+            }],
+        });
+        let binding = json!({
+            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding", "metadata": { "name": name },
+            "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": name },
+            "subjects": [{ "kind": "ServiceAccount", "name": "haptic", "namespace": self.stack.env.system() }],
+        });
+        self.objects().apply(&role).await?;
+        self.objects().apply(&binding).await.map(|_| ())
     }
 
     /// Issues a new certificate for the Service from the test's CA and stores it in the Secret.
@@ -100,10 +129,14 @@ impl<'a> Webhook<'a> {
         }
         let output = command.output().context("run haptic webhook-configuration")?;
         ensure!(output.status.success(), "haptic: {}", String::from_utf8_lossy(&output.stderr));
-        let manifest: Value =
-            serde_norway::from_slice(&output.stdout).context("parse the output of haptic webhook-configuration")?;
-        ensure!(manifest["metadata"]["name"] == *self.name, "{manifest}");
-        self.stack.env.objects.apply(&manifest).await.map(|_| ())
+        let documents = serde_norway::Deserializer::from_slice(&output.stdout).map(Value::deserialize);
+        let manifests: Vec<Value> =
+            documents.collect::<Result<_, _>>().context("parse the output of haptic webhook-configuration")?;
+        ensure!(manifests.len() == 2 && manifests[0]["metadata"]["name"] == *self.name, "{manifests:?}");
+        for manifest in manifests.iter().rev() {
+            self.objects().apply(manifest).await?;
+        }
+        Ok(())
     }
 
     /// Waits until the registration takes effect: `bad` is denied by the webhook, not by the API server itself.
@@ -117,9 +150,10 @@ impl<'a> Webhook<'a> {
         Ok(())
     }
 
-    /// Deletes the ValidatingWebhookConfiguration.
+    /// Deletes the ValidatingWebhookConfiguration and its copy.
     pub async fn unregister(&self) -> Result<()> {
-        self.objects().delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &self.name).await
+        self.objects().delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &self.name).await?;
+        self.objects().delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &self.copy_name()).await
     }
 
     /// Runs kubectl on `objects` with arguments such as `["create"]` or `["delete"]`.

@@ -58,7 +58,7 @@ fn bindings(objects: &[Value]) -> BTreeSet<String> {
     objects.iter().filter(is_binding).map(bound).collect()
 }
 
-/// Returns the controller's command-line arguments for certificate issuance.
+/// Returns the controller's command-line arguments for certificate issuance and the webhook's token.
 fn certificate_arguments(rendered: &[Value]) -> Result<Vec<String>> {
     let controllers = rendered.iter().find(|object| {
         object["kind"] == "Deployment" && object["metadata"]["labels"]["app.kubernetes.io/component"] == "controller"
@@ -72,6 +72,7 @@ fn certificate_arguments(rendered: &[Value]) -> Result<Vec<String>> {
         "--webhook-secret",
         "--webhook-service",
         "--webhook-configuration",
+        "--webhook-token-for",
     ];
     let wanted = |argument: &String| flags.contains(&argument.split('=').next().unwrap_or_default());
     Ok(arguments.into_iter().filter(wanted).collect())

@@ -214,6 +214,9 @@ fn check_override_is_reported(release: &Release, values: &Value) -> Result<()> {
 /// Checks that the running controllers accept the configuration and deploy changes to the running pods.
 async fn check_stage(release: &Release, observer: &Observer, name: &str) -> Result<()> {
     check_changes_are_applied(release, name).await?;
+    let invalid = ingress("invalid", "invalid.localhost", "/", &[("haptic.rs/timeout-server", "soon")], "web");
+    let denial = release.env.objects.dry_run(&release.env.manifest(&invalid)?[0]).await.err();
+    ensure!(denial.is_some_and(|error| format!("{error:#}").contains("denied the request")), "{name}: no denial");
     wait_until_deployed(release).await?;
     observer.wait_for_requests().await;
     check_controller_logs(release).await

@@ -1,6 +1,9 @@
 //! The admission webhook, served by the example's controllers through a real ValidatingWebhookConfiguration.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::{
+    net::SocketAddr,
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
+};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
@@ -17,6 +20,7 @@ use tokio::task::JoinSet;
 
 const GADGETS: &str = "gadgets.webhook.example.com";
 const METRICS: u16 = 9090;
+const WEBHOOK: u16 = 9443;
 
 /// The permissions that `haptic rbac` would generate for `gadgets`.
 const MAY_WATCH_GADGETS: &str = "
@@ -161,6 +165,7 @@ async fn denies_breaking_write_and_reports_the_reason() -> Result<()> {
     warned(&stack, &webhook, &shop).await?;
     check_own_namespace(&stack, &webhook).await?;
     check_metrics(&stack).await?;
+    check_token(&stack, &webhook, &config).await?;
     check_unregistered_kind(&stack, &webhook, config).await?;
     webhook.unregister().await?;
     stack.env.close().await
@@ -215,6 +220,53 @@ async fn check_own_namespace(stack: &Stack, webhook: &Webhook<'_>) -> Result<()>
     own["metadata"]["namespace"] = stack.env.system().into();
     accepted(&webhook.kubectl(&["create"], &[own]).await?);
     Ok(())
+}
+
+/// Checks that only the path with the token returns findings, and that writes are reviewed without the copy too.
+async fn check_token(stack: &Stack, webhook: &Webhook<'_>, config: &Value) -> Result<()> {
+    let bad = new_ingress(stack, "unseen", &[("haptic.rs/timeout-server", "soon")], "web")?;
+    let review = json!({
+        "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview",
+        "request": {
+            "uid": "u", "operation": "CREATE", "dryRun": true, "namespace": stack.env.shop(), "object": bad,
+            "kind": { "group": "networking.k8s.io", "version": "v1", "kind": "Ingress" },
+            "resource": { "group": "networking.k8s.io", "version": "v1", "resource": "ingresses" },
+        },
+    });
+    let copy = stack.env.objects.get(VALIDATING_WEBHOOK_CONFIGURATION, "", &webhook.copy_name()).await?;
+    let path = copy["webhooks"][0]["clientConfig"]["service"]["path"].as_str().context("the copy is empty")?;
+    let token = path.strip_prefix("/validate/").context("the path has no token")?;
+
+    for pod in stack.env.pods(HAPTIC).await? {
+        let tunnel = stack.env.tunnel(&pod, WEBHOOK).await?;
+        assert!(post(tunnel.address(), path, &review).await?.contains("timeout-server"));
+        assert_eq!(post(tunnel.address(), &format!("{path}0"), &review).await?, "404");
+        let response = eventually("the copy to have propagated", async || {
+            post(tunnel.address(), "/validate", &review).await.ok().filter(|text| text.contains(r#""allowed":true"#))
+        })
+        .await;
+        assert!(!response.contains("warnings"), "{response}");
+        assert!(!stack.env.log(&pod.name, "haptic").contains(token));
+    }
+
+    // A rollback deletes the copy.
+    stack.env.objects.delete(VALIDATING_WEBHOOK_CONFIGURATION, "", &webhook.copy_name()).await?;
+    eventually("a denial without findings", async || {
+        let written = webhook.kubectl(&["create", "--dry-run=server"], std::slice::from_ref(&bad)).await.ok()?;
+        assert_denied(&written, &["denied the request"]);
+        (!written.text.contains("timeout-server")).then_some(())
+    })
+    .await;
+    webhook.register(config, "fail").await?;
+    webhook.wait_until_enforced(&bad).await
+}
+
+/// Calls the webhook without credentials, and returns the body followed by the status.
+async fn post(address: SocketAddr, path: &str, review: &Value) -> Result<String> {
+    let mut curl = tokio::process::Command::new("curl");
+    curl.args(["--silent", "--insecure", "--max-time", "20", "--write-out", "%{http_code}", "--data-binary"]);
+    let output = curl.arg(review.to_string()).arg(format!("https://{address}{path}")).output().await?;
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Checks that the failure policy applies to a kind without `enableValidationWebhook`, and that the error explains the
@@ -351,6 +403,8 @@ async fn valid_writes_succeed_during_rotation_reconfiguration_and_restarts() -> 
     let good = new_ingress(&stack, "nobody", &[], "web")?;
     let written = webhook.kubectl(&["create"], std::slice::from_ref(&good)).await?;
     assert_denied(&written, &["failed calling webhook"]);
+    // No controller updates the copy, so it must go.
+    webhook.unregister().await?;
     webhook.register(&config, "ignore").await?;
     eventually("the failure policy to take effect", async || {
         webhook.kubectl(&["create"], std::slice::from_ref(&good)).await.ok()?.accepted.then_some(())

@@ -1,6 +1,7 @@
 //! The conventions that all commands share: plain arguments, `--output json`, and how they report errors.
 
 mod batches;
+mod git;
 mod ignored_class;
 mod json;
 mod second_run;

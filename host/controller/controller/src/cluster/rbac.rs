@@ -19,7 +19,7 @@ use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::declared::OwnedKind;
 use haptic_store::{FieldSelector, RawObject, WatchedResource, api_group};
 
-use crate::cluster::retained;
+use crate::cluster::{retained, token_configuration_name};
 use grants::{GrantScope, Grants, Verbs};
 pub use objects::RbacObject;
 
@@ -35,6 +35,8 @@ pub struct AccessNames {
     pub name: String,
     /// `None` if the controller does not issue certificates.
     pub certificates: Option<CertificateNames>,
+    /// The ValidatingWebhookConfiguration that the controller copies. `None` if the webhook is disabled.
+    pub webhook_token_for: Option<String>,
 }
 
 /// The permissions that a controller needs, and the subject that receives them.
@@ -94,6 +96,9 @@ impl ControllerPermissions {
         }
         if let Some(certificates) = &names.certificates {
             grant_certificates(&mut grants, &own_namespace, certificates);
+        }
+        if let Some(source) = &names.webhook_token_for {
+            grant_webhook_copy(&mut grants, source);
         }
         grants.all(&own_namespace, "", "pods", Verbs::WATCH);
         grants.all(&own_namespace, "", "pods/status", Verbs::PATCH);
@@ -207,6 +212,14 @@ fn grant_certificates(grants: &mut Grants, own_namespace: &GrantScope, names: &C
         let resource = "validatingwebhookconfigurations";
         grants.named(&GrantScope::Cluster, group, resource, Verbs::GET_PATCH, configuration);
     }
+}
+
+/// Grants access to read the webhook configuration, and to fill its copy.
+fn grant_webhook_copy(grants: &mut Grants, source: &str) {
+    let group = "admissionregistration.k8s.io";
+    let resource = "validatingwebhookconfigurations";
+    grants.named(&GrantScope::Cluster, group, resource, Verbs::GET, source);
+    grants.named(&GrantScope::Cluster, group, resource, Verbs::GET_PATCH, &token_configuration_name(source));
 }
 
 fn grant_lease(grants: &mut Grants, own_namespace: &GrantScope, election: &api::LeaderElection) {

@@ -20,6 +20,7 @@ mod queue;
 mod registered;
 mod review;
 mod server;
+mod token;
 
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -51,6 +52,7 @@ use crate::cluster::{
 };
 pub use configuration::{FailurePolicy, WebhookConfiguration, WebhookNames};
 pub(crate) use fresh::{ApiReader, ResolvedResource};
+pub use token::{WebhookCopier, token_configuration_name};
 
 /// The longest time for which admission keeps its copy of the memo.
 const MEMO_LIFETIME: Duration = Duration::from_secs(15);
@@ -58,6 +60,7 @@ const MEMO_LIFETIME: Duration = Duration::from_secs(15);
 /// The process-wide webhook: an HTTPS server and the queue behind it.
 pub struct WebhookServer {
     server: Server,
+    copier: WebhookCopier,
     queue: Arc<AdmissionQueue>,
     active_reviewer: watch::Receiver<Option<Arc<Reviewer>>>,
     handle: WebhookHandle,
@@ -89,6 +92,7 @@ impl WebhookServer {
     pub async fn bind(
         address: SocketAddr,
         tls: PathBuf,
+        copier: WebhookCopier,
         health: Health,
         clock: WallClock,
         registry: &SharedRegistry,
@@ -98,8 +102,10 @@ impl WebhookServer {
         let queue = AdmissionQueue::new(metrics.clone());
         let certificate = WebhookCertificate::new(tls, health, clock);
         let handler = Handler::new(queue.clone(), active_reviewer.clone(), metrics.clone());
-        let server = Server::bind(address, certificate, handler.router()).await?;
-        Ok(Self { server, queue, active_reviewer, handle: WebhookHandle { reviewer: Arc::new(reviewer), metrics } })
+        let router = handler.router(copier.token_check());
+        let server = Server::bind(address, certificate, router).await?;
+        let handle = WebhookHandle { reviewer: Arc::new(reviewer), metrics };
+        Ok(Self { server, copier, queue, active_reviewer, handle })
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -119,6 +125,7 @@ impl WebhookServer {
             workers.spawn(run_worker(self.queue.clone(), self.active_reviewer.clone()));
         }
         workers.spawn(release_memos(self.active_reviewer.clone()));
+        workers.spawn(self.copier.run());
         self.server.run(shutdown).await;
         workers.shutdown().await;
     }

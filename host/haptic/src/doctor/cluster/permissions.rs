@@ -10,7 +10,7 @@ use haptic_store::RawObject;
 use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
-use super::{API_VERSION, Installation};
+use super::{API_VERSION, Installation, flag};
 use crate::doctor::Report;
 
 /// The maximum number of missing permissions to name.
@@ -26,6 +26,7 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
         service_account: account.to_owned(),
         name: (*name).to_owned(),
         certificates: None,
+        webhook_token_for: flag(controller, "--webhook-token-for").map(str::to_owned),
     };
     let access = match ControllerPermissions::from_objects(&config_objects(installation).await?, names) {
         Ok(access) => access,

@@ -30,6 +30,11 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
         report.warn("webhook", message, "set webhook.enabled in the chart, and check the controller pods");
         return Ok(());
     }
+    if !webhooks.iter().any(|webhook| token(webhook).is_some()) {
+        let message = "the webhook has no token, so any caller gets its decisions, and denials have no reason";
+        let next_step = "finish the controllers' rollout, or see their log for `the webhook withholds its findings`";
+        report.warn("webhook", message, next_step);
+    }
     let classes = Objects::in_cluster(api, NETWORKING, "ingressclasses").list("", ListContent::Whole).await?;
     let controller = installation.config["spec"]["extraContext"]["ingress_controller"].as_str();
     let class = classes.iter().find(|class| class["spec"]["controller"] == controller.unwrap_or("haptic.rs/ingress"));
@@ -46,14 +51,17 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
         "spec": { "ingressClassName": object_name(class), "defaultBackend": { "service": { "name": "none", "port": { "number": 1 } } } },
     });
     match Objects::in_namespace(api, NETWORKING, "ingresses", target).create_dry_run(&ingress).await {
-        Err(ApiError::Rejected(response)) if response.message.contains("haptic.rs/timeout-server") => {
+        Err(ApiError::Rejected(response)) if response.message.contains("haptic.rs\" denied the request") => {
             report.ok("webhook", format!("the API server reaches the controllers of {namespace}/{name}"));
         }
         Err(ApiError::Rejected(response)) if response.message.contains("failed calling webhook") => {
             let is_certificate = response.message.contains("x509") || response.message.contains("certificate");
             let next_step =
                 if is_certificate { "set the webhook's caBundle to the CA of its certificate" } else { CONNECT };
-            report.fail("webhook", response.message, next_step);
+            // The API server quotes the URL that it has called.
+            let tokens = webhooks.iter().filter_map(|webhook| token(webhook));
+            let message = tokens.fold(response.message, |message, token| message.replace(token, "TOKEN"));
+            report.fail("webhook", message, next_step);
         }
         Err(error) => return Err(error),
         Ok(_) => {
@@ -63,4 +71,8 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
         }
     }
     Ok(())
+}
+
+fn token(webhook: &Value) -> Option<&str> {
+    text(&webhook["clientConfig"]["service"]["path"]).strip_prefix("/validate/")
 }

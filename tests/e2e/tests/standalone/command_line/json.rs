@@ -21,7 +21,7 @@ fn results_are_one_json_object() -> Result<()> {
         ("explain m --line 'backend default_app_app_http'", "/total", json!(1)),
         ("preflight m --resources m", "/output/skippedUnits", json!(0)),
         ("rbac m", "/items/0/kind", json!("ServiceAccount")),
-        ("webhook-configuration m", "/kind", json!("ValidatingWebhookConfiguration")),
+        ("webhook-configuration m", "/items/1/kind", json!("ValidatingWebhookConfiguration")),
         ("crds", "/items/0/kind", json!("CustomResourceDefinition")),
         ("library list", "/libraries/0/name", json!("base")),
         ("library show ssl", "/metadata/name", json!("ssl")),

@@ -59,6 +59,7 @@ impl Listeners {
             format!("--metrics-listen={}", address(CONTROLLER_METRICS)),
             format!("--webhook-listen={}", address(WEBHOOK)),
             format!("--webhook-tls={}", workspace.path("tls")),
+            "--webhook-token-for=haptic".to_owned(),
         ];
         let mut arguments = vec!["run", "--config=test", "--namespace=haptic", "--issue-certificates"];
         arguments.extend(controller.iter().map(String::as_str));

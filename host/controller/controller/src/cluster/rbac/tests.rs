@@ -12,7 +12,7 @@ use super::*;
 
 fn names() -> AccessNames {
     let name = || "haptic".to_owned();
-    AccessNames { namespace: None, service_account: name(), name: name(), certificates: None }
+    AccessNames { namespace: None, service_account: name(), name: name(), certificates: None, webhook_token_for: None }
 }
 
 fn object(kind: &str, name: &str, spec: Value) -> std::sync::Arc<RawObject> {
@@ -103,6 +103,7 @@ fn large_configuration_gets_access_to_what_it_references() {
         service_account: "controller".to_owned(),
         name: "edge".to_owned(),
         certificates: None,
+        webhook_token_for: None,
     };
     compare("large.yaml", &access([config, library, pulled, mounted], names).yaml());
 }

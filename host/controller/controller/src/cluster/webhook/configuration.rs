@@ -14,6 +14,8 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement, ObjectMeta},
 };
 
+use super::token_configuration_name;
+
 /// What the API server does with a write when the webhook returns no decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailurePolicy {
@@ -90,9 +92,18 @@ impl WebhookConfiguration {
         Ok(Self { names, namespace, rules: rules(&watched) })
     }
 
-    /// Returns the object, deterministically. It has no webhooks if no resource enables admission.
-    pub fn manifest(&self) -> ValidatingWebhookConfiguration {
-        let name = self.names.name.clone().unwrap_or_else(|| format!("haptic-{}", self.namespace));
+    /// Returns the object, and the empty copy that the controllers fill. The output is deterministic.
+    pub fn manifests(&self) -> [ValidatingWebhookConfiguration; 2] {
+        let metadata = ObjectMeta { name: Some(token_configuration_name(&self.name())), ..ObjectMeta::default() };
+        [self.manifest(), ValidatingWebhookConfiguration { metadata, webhooks: None }]
+    }
+
+    fn name(&self) -> String {
+        self.names.name.clone().unwrap_or_else(|| format!("haptic-{}", self.namespace))
+    }
+
+    /// Returns the object. It has no webhooks if no resource enables admission.
+    fn manifest(&self) -> ValidatingWebhookConfiguration {
         let mut webhooks = Vec::new();
         // The groups are numbered separately, because a webhook that is renamed loses an injected `caBundle`.
         for (prefix, purpose) in
@@ -105,14 +116,17 @@ impl WebhookConfiguration {
                 webhooks.push(self.webhook(&format!("{prefix}{number}.haptic.rs"), purpose, scope, rules));
             }
         }
-        let metadata = ObjectMeta { name: Some(name), ..ObjectMeta::default() };
+        let metadata = ObjectMeta { name: Some(self.name()), ..ObjectMeta::default() };
         ValidatingWebhookConfiguration { metadata, webhooks: Some(webhooks) }
     }
 
-    /// Returns [`Self::manifest`] as a YAML document.
+    /// Returns [`Self::manifests`] as YAML documents.
     pub fn yaml(&self) -> String {
-        let yaml = haptic_api::yaml::write(&self.manifest()).expect("manifests are plain data");
-        format!("---\n{yaml}")
+        let documents = self.manifests().map(|object| {
+            let yaml = haptic_api::yaml::write(&object).expect("manifests are plain data");
+            format!("---\n{yaml}")
+        });
+        documents.concat()
     }
 
     fn webhook(&self, name: &str, purpose: Purpose, scope: &WebhookScope, rules: &BTreeSet<Rule>) -> ValidatingWebhook {

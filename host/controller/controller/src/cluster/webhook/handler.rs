@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use axum::{
     Json, Router,
     body::{Body, to_bytes},
-    extract::{Query, State},
+    extract::{Path, Query, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::post,
@@ -16,7 +16,7 @@ use haptic_model::{Finding, FindingCode};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceConversion;
 use serde::Deserialize;
 use tokio::{
-    sync::{Semaphore, watch},
+    sync::{Semaphore, SemaphorePermit, watch},
     time::{Instant, timeout},
 };
 
@@ -26,6 +26,7 @@ use crate::cluster::webhook::{
     queue::{AdmissionQueue, Effect, QUEUE_CAPACITY},
     registered::{ProposalError, Proposed},
     review::{AdmissionRequest, AdmissionResponse, Operation, Review},
+    token::{Access, TokenCheck},
 };
 
 /// Maximum body size. It fits both the old and the new version of the largest object that an API server accepts.
@@ -82,6 +83,8 @@ enum ReviewError {
     TimedOut { budget: Duration },
     #[error("{finding}")]
     Undetermined { finding: Finding },
+    #[error("validation did not complete; the controller's log has the cause")]
+    Withheld,
 }
 
 // === impl Handler ===
@@ -95,14 +98,23 @@ impl Handler {
         Self { queue, active_reviewer, metrics, read_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)) }
     }
 
-    pub(super) fn router(self) -> Router {
-        Router::new().route("/validate", post(validate)).with_state(self)
+    pub(super) fn router(self, tokens: TokenCheck) -> Router {
+        let router = Router::new().route("/validate", post(validate)).route("/validate/{token}", post(validate));
+        router.with_state((self, tokens))
     }
 
-    async fn respond(&self, body: Body, budget: Duration) -> Response {
+    async fn respond(&self, body: Body, budget: Duration, access: Access) -> Response {
+        if access == Access::Nothing {
+            return match self.read(body, budget).await {
+                Ok((_permit, request)) => Json(AdmissionResponse::allowed(request.uid, &[])).into_response(),
+                Err(error) => error.into_error_response().1,
+            };
+        }
+
         let started = Instant::now();
         let mut label = None;
         let (result, response) = match self.decide(body, budget, &mut label).await {
+            Ok((uid, decision)) if access == Access::Decision => respond_without_findings(uid, &decision),
             Ok((uid, AdmissionDecision::Allowed { warnings })) => {
                 (RequestResult::Allowed, Json(AdmissionResponse::allowed(uid, &warnings)).into_response())
             }
@@ -118,6 +130,21 @@ impl Handler {
         response
     }
 
+    /// Reads a request. The permit bounds the raw bodies in memory, and the queue bounds the parsed objects.
+    async fn read(
+        &self,
+        body: Body,
+        budget: Duration,
+    ) -> Result<(Option<SemaphorePermit<'_>>, AdmissionRequest), ReviewError> {
+        let read = timeout(budget, async {
+            let permit = self.read_permits.acquire().await.ok();
+            let body = to_bytes(body, MAX_BODY_BYTES).await;
+            (permit, body)
+        });
+        let (permit, body) = read.await.map_err(|_| ReviewError::TimedOut { budget })?;
+        Ok((permit, Review::parse(&body.map_err(ReviewError::Body)?)?))
+    }
+
     /// Reviews a request. Sets `label` as soon as the kind is known.
     async fn decide(
         &self,
@@ -126,14 +153,7 @@ impl Handler {
         label: &mut Option<String>,
     ) -> Result<(String, AdmissionDecision), ReviewError> {
         let started = Instant::now();
-        // The semaphore bounds the raw bodies in memory, and the queue bounds the parsed objects.
-        let read = timeout(budget, async {
-            let permit = self.read_permits.acquire().await;
-            let body = to_bytes(body, MAX_BODY_BYTES).await;
-            (permit, body)
-        });
-        let (permit, body) = read.await.map_err(|_| ReviewError::TimedOut { budget })?;
-        let request = Review::parse(&body.map_err(ReviewError::Body)?)?;
+        let (permit, request) = self.read(body, budget).await?;
         let reviewer = self.active_reviewer.borrow().clone().ok_or(ReviewError::NoActiveConfig)?;
         let registered = reviewer.registered.label(&request);
         let gvk = registered.ok_or_else(|| ReviewError::Unregistered {
@@ -170,10 +190,35 @@ impl Handler {
     }
 }
 
-async fn validate(State(handler): State<Handler>, Query(parameters): Query<Parameters>, body: Body) -> Response {
+async fn validate(
+    State((handler, tokens)): State<(Handler, TokenCheck)>,
+    token: Option<Path<String>>,
+    Query(parameters): Query<Parameters>,
+    body: Body,
+) -> Response {
+    let started = Instant::now();
     let given = parameters.timeout.as_deref().and_then(seconds);
     let budget = given.unwrap_or(DEFAULT_TIMEOUT);
-    handler.respond(body, budget.saturating_sub(MARGIN.min(budget / 4))).await
+    let token = token.map(|Path(token)| token);
+    let Some(access) = tokens.access(token.as_deref(), budget / 4).await else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+
+    // Whole seconds keep the budget readable in errors, and the margin covers the rest.
+    let waited = Duration::from_secs(started.elapsed().as_secs());
+    handler.respond(body, budget.saturating_sub(waited + MARGIN.min(budget / 4)), access).await
+}
+
+fn respond_without_findings(uid: String, decision: &AdmissionDecision) -> (RequestResult, Response) {
+    match decision {
+        AdmissionDecision::Allowed { .. } => {
+            (RequestResult::Allowed, Json(AdmissionResponse::allowed(uid, &[])).into_response())
+        }
+        AdmissionDecision::Denied { .. } => {
+            (RequestResult::Denied, Json(AdmissionResponse::denied_without_causes(uid)).into_response())
+        }
+        AdmissionDecision::Undetermined(_) => ReviewError::Withheld.into_error_response(),
+    }
 }
 
 /// Downgrades a denial that may only be caused by a version mismatch.
@@ -254,9 +299,11 @@ impl ReviewError {
                 (RequestResult::Malformed, StatusCode::BAD_REQUEST)
             }
             Self::Unregistered { .. } => (RequestResult::Unregistered, StatusCode::INTERNAL_SERVER_ERROR),
-            Self::NoActiveConfig | Self::QueueFull | Self::TimedOut { .. } | Self::Undetermined { .. } => {
-                (RequestResult::Error, StatusCode::INTERNAL_SERVER_ERROR)
-            }
+            Self::NoActiveConfig
+            | Self::QueueFull
+            | Self::TimedOut { .. }
+            | Self::Undetermined { .. }
+            | Self::Withheld => (RequestResult::Error, StatusCode::INTERNAL_SERVER_ERROR),
         };
         tracing::warn!(%status, "admission: {self}");
         (result, (status, format!("haptic: {self}\n")).into_response())

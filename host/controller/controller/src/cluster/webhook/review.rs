@@ -154,6 +154,13 @@ impl AdmissionResponse {
         Self::new(Response { uid, allowed: false, status, warnings: Vec::new() })
     }
 
+    pub(super) fn denied_without_causes(uid: String) -> Self {
+        let message = "haptic denies this change, and its log has the reason; the webhook has no token yet, so wait for \
+                       the controllers' rollout, or run `haptic doctor --cluster`";
+        let status = Some(Status { code: 422, reason: "Invalid", message: message.to_owned() });
+        Self::new(Response { uid, allowed: false, status, warnings: Vec::new() })
+    }
+
     fn new(response: Response) -> Self {
         Self { api_version: API_VERSION, kind: KIND, response }
     }

@@ -14,10 +14,26 @@ fn handler() -> (Handler, Registry) {
 }
 
 async fn send(handler: &Handler, body: &str) -> (StatusCode, String) {
-    let response = handler.respond(Body::from(body.to_owned()), Duration::from_secs(9)).await;
+    let response = handler.respond(Body::from(body.to_owned()), Duration::from_secs(9), Access::Findings).await;
     let status = response.status();
     let body = to_bytes(response.into_body(), 1 << 16).await.unwrap();
     (status, String::from_utf8(body.to_vec()).unwrap())
+}
+
+#[tokio::test]
+async fn caller_without_the_token_gets_no_finding() {
+    let finding = Finding::error(FindingCode::InvalidValue, "confidential");
+    for decision in [
+        AdmissionDecision::Allowed { warnings: vec![finding.clone()] },
+        AdmissionDecision::Denied { causes: vec![finding.clone()] },
+        AdmissionDecision::Undetermined(finding.clone()),
+    ] {
+        let (_, response) = respond_without_findings("u".to_owned(), &decision);
+        let body = to_bytes(response.into_body(), 1 << 16).await.unwrap();
+        let text = String::from_utf8_lossy(&body);
+        assert!(!text.contains("confidential"), "{text}");
+        assert_eq!(text.contains(r#""allowed":true"#), matches!(decision, AdmissionDecision::Allowed { .. }));
+    }
 }
 
 #[test]
