@@ -188,9 +188,24 @@ pub(crate) fn named_variables(variables: &Variables) -> impl Iterator<Item = (&'
     all.into_iter().filter(|(_, value)| !value.is_empty())
 }
 
+/// Returns whether a request has a body, and would cross the hop of `haptic-metered` with HTTP/1.
+fn is_upload(call: &EngineCall<'_>) -> bool {
+    let request = &call.request;
+    let has_body = !request.body.is_complete || request.body.known_bytes > 0;
+    let is_rpc = |(name, value): (&[u8], &[u8])| {
+        name == b"content-type"
+            && (value.starts_with(b"application/grpc") || value.starts_with(b"application/connect+"))
+    };
+    has_body && !matches!(request.method, b"GET" | b"HEAD" | b"OPTIONS") && !request.headers.iter().any(is_rpc)
+}
+
 /// Returns the variables that an action sets for a decision.
 pub(crate) fn action_variables(call: &EngineCall<'_>, decision: &Decision, edits: EncodedEdits<'_>) -> Vec<Variable> {
     let mut variables = effects::variables(decision, &call.request.target);
+    // If a backend resets an upload, HAProxy drops the response that waits for its error page. A hop absorbs the reset.
+    if decision.response.replaces_errors() && is_upload(call) {
+        variables.push(effects::flag("txn.metered"));
+    }
     variables.extend(chosen_backend(decision).map(|backend| ("txn.backend", backend.into())));
     variables.extend(edits.needs_response_action.then(|| effects::flag(effects::EDITS_RESPONSE)));
     variables.push(("txn.edits", edits.encoded));

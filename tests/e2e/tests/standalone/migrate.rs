@@ -206,6 +206,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
         "block-cidrs": "198.51.100.0/24", "denylist-source-range": "203.0.113.7", "ssl-protocols": "TLSv1.3",
         "ssl-session-ticket-key": "hunter2", "proxy-buffering": "on", "tpyo": "1",
         "enable-underscores-in-headers": "true", "allow-backend-server-header": "false",
+        "upstream-keepalive-timeout": "30",
     });
     let flags = [
         "--configmap=$(POD_NAMESPACE)/settings",
@@ -230,7 +231,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
     let expected = json!({
         "libraries": ["base", "ssl", "ingress", "ingress-nginx"],
         "config": { "extraContext": {
-            "trusted_proxies": ["10.0.0.0/8", "192.0.2.0/24"],
+            "trusted_proxies": ["10.0.0.0/8", "192.0.2.0/24"], "backend_idle_seconds": 30,
             "max_header_bytes": 65536, "compression": { "enabled": true }, "minimum_tls_version": "TLSv1.3",
             "default_certificate": { "namespace": "edge", "name": "wildcard" }, "tls_passthrough": true,
             "nginx_defaults": { "underscores_in_headers": true },

@@ -76,6 +76,7 @@
   class: approximated
   note: The timeout also applies to a client that reads a response, so it is at least 60 s.
 - {keys: [keep-alive-requests], class: approximated, note: A client's connection serves any number of requests.}
+- {keys: [upstream-keepalive-timeout], settings: [backend_idle_seconds], form: count}
 - {keys: [upstream-keepalive-*], class: approximated, note: HAProxy reuses backend connections without these limits.}
 - keys: [ignore-invalid-headers]
   same: ["true"]
