@@ -41,7 +41,7 @@ spec:
                 description: 'Whether the content is zstd-compressed and base64-encoded. Default: false.'
                 type: boolean
               content:
-                description: The text of the configuration, with passwords replaced by `***`.
+                description: The text of the configuration, with credentials replaced by `***`.
                 type: string
               part:
                 description: |-

@@ -41,7 +41,7 @@ spec:
                 description: 'Whether the content is zstd-compressed and base64-encoded. Default: false.'
                 type: boolean
               entries:
-                description: The content of the file, with one entry per line.
+                description: The content of the file, with one entry per line, and credentials replaced by `***`.
                 type: string
               mapName:
                 description: The name of the map in the configuration.

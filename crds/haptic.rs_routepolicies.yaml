@@ -145,6 +145,15 @@ spec:
               authAlwaysSetCookie:
                 description: Passes the authentication service's cookies to the client even if the backend responds with an error.
                 type: boolean
+              authCaSecret:
+                description: Verifies the server of an https `authUrl` with the Secret's `ca.crt`, instead of the system's CAs. The value is a Secret as NAME or NAMESPACE/NAME.
+                maxLength: 32768
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: must be a Secret as NAME or NAMESPACE/NAME
+                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$''')
               authMethod:
                 description: The method of the authentication request. The default is GET. The value is one of get, head, post, put, patch, delete, options.
                 maxLength: 64
@@ -207,6 +216,10 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a query parameter name
                   rule: self.matches(r'''^\s*(?:[A-Za-z0-9._~-]{1,64}|)\s*$''')
+              authSkipTlsVerify:
+                description: Accepts any certificate from the server of `authUrl`, unless a CA is set. Whoever poses as that server gets the credentials and admits clients.
+                nullable: true
+                type: boolean
               authUrl:
                 description: Sends each request's headers to this URL. 2xx allows the request, 401 and 403 deny it, and any other result gives 500. The value is an http or https URL, which may have variables.
                 maxLength: 4096
@@ -238,12 +251,15 @@ spec:
                 - message: must be http, https, h2c, h2, grpc or grpcs
                   rule: self.matches(r'''^\s*(?:(?i:http|https|h2c|h2|grpc|grpcs)|)\s*$''')
               backendServerName:
-                description: Sets the SNI name for the backend, which is also the name to verify. The default is `SERVICE.NAMESPACE.svc`. The value is a DNS name.
+                description: Sets the SNI name for the backend. A certificate that is verified must have this name. The default is `SERVICE.NAMESPACE.svc`, or the name of an ExternalName. The value is a DNS name.
                 maxLength: 2048
                 type: string
                 x-kubernetes-validations:
                 - message: must be a DNS name
                   rule: self.matches(r'''^\s*(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?|)\s*$''')
+              backendSkipTlsVerify:
+                description: Accepts any certificate from an ExternalName Service, unless a CA is set.
+                type: boolean
               backendSnippet:
                 description: 'Adds HAProxy directives to the backend. Requires `templating.rawText: Allowed`.'
                 maxLength: 32768
@@ -790,6 +806,13 @@ spec:
               mirrorBody:
                 description: '`false` sends the copies without a body.'
                 type: boolean
+              mirrorCaSecret:
+                description: Verifies the server of an https `mirrorUrl` with the Secret's `ca.crt`, instead of the system's CAs. The value is a Secret as NAME or NAMESPACE/NAME.
+                maxLength: 32768
+                type: string
+                x-kubernetes-validations:
+                - message: must be a Secret as NAME or NAMESPACE/NAME
+                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}|)\s*$''')
               mirrorHost:
                 description: The `Host` header of the copies. The default is the host of `mirrorUrl`. The value is one line of text with known variables.
                 maxLength: 4096
@@ -797,6 +820,9 @@ spec:
                 x-kubernetes-validations:
                 - message: must be one line of text with known variables
                   rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]*|)\s*$''')
+              mirrorSkipTlsVerify:
+                description: Accepts any certificate from the server of `mirrorUrl`, unless a CA is set.
+                type: boolean
               mirrorUrl:
                 description: Sends a copy of each request to this URL, such as `http://test.shop.svc$request_uri`, and ignores the response. The value is an http or https URL, which may have variables.
                 maxLength: 4096

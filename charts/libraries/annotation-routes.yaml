@@ -16,7 +16,7 @@ spec:
     annotation-service:
       template: |
         {% set wanted = {"name": item[0] ~ "_-_" ~ item[1] ~ "_" ~ item[2] ~ ":" ~ item[3], "kind": "shared",
-            "namespace": item[0], "service": item[1], "port": item[2], "policy": {"protocol": item[3]} if item[3] else {}} %}
+            "namespace": item[0], "service": item[1], "port": item[2], "policy": collected("annotation-services", *item) | first} %}
         {% with own_rules = none %}{% include "_backend" %}{% endwith %}
     backends/52-annotated:
       template: |
@@ -36,6 +36,7 @@ spec:
     defaults/30-affinity:
       template: |
         dynamic-cookie-key {{ affinity_cookie_key }}
-    units/60-annotation-services:
+    units/61-haptic-annotation-services:
       template: |
+        {# Runs after the BackendTLSPolicies are read. #}
         {{ render_each("annotation-service", collected_keys("annotation-services")) }}

@@ -163,7 +163,7 @@ spec:
             basic: true
             pattern: '[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?'
             expected: a DNS name
-            text: Sets the SNI name for the backend, which is also the name to verify. The default is `SERVICE.NAMESPACE.svc`.
+            text: Sets the SNI name for the backend. A certificate that is verified must have this name. The default is `SERVICE.NAMESPACE.svc`, or the name of an ExternalName.
           tls-passthrough:
             basic: true
             reload: true
@@ -785,6 +785,26 @@ spec:
             form: integer
             max: 1000000000
             text: The weight of all requests. The default and the minimum is 100.
+          auth-ca-secret:
+            form: secret
+            reload: true
+            access: true
+            text: Verifies the server of an https `auth-url` with the Secret's `ca.crt`, instead of the system's CAs.
+          auth-skip-tls-verify:
+            form: boolean
+            access: true
+            text: Accepts any certificate from the server of `auth-url`, unless a CA is set. Whoever poses as that server gets the credentials and admits clients.
+          backend-skip-tls-verify:
+            form: boolean
+            basic: true
+            text: Accepts any certificate from an ExternalName Service, unless a CA is set.
+          mirror-ca-secret:
+            form: secret
+            reload: true
+            text: Verifies the server of an https `mirror-url` with the Secret's `ca.crt`, instead of the system's CAs.
+          mirror-skip-tls-verify:
+            form: boolean
+            text: Accepts any certificate from the server of `mirror-url`, unless a CA is set.
   extraContextSchema:
     default_annotations:
       description: Annotations of any loaded library that apply to every Ingress, unless it sets the same option itself.

@@ -19,6 +19,8 @@ spec:
     hard_stop_after: 1h
     connect_timeout: 1s
     lost_backend_seconds: 5
+    backend_idle_seconds: 4
+    http2_check_milliseconds: 700
     client_timeout: 50s
     server_timeout: 50s
     request_timeout: 10s
@@ -26,7 +28,7 @@ spec:
     tunnel_timeout: 1h
     dns_servers: []
     normalize_paths: true
-    raw_urls: true
+    raw_urls: false
     trusted_proxies: []
     client_address_header: X-Forwarded-For
     trusted_proxy_headers: []
@@ -133,6 +135,16 @@ spec:
       description: The timeout for each attempt to connect to a backend, including its TLS handshake.
       x-kubernetes-int-or-string: true
       format: haproxy-duration
+    backend_idle_seconds:
+      description: About how long an idle connection to a backend stays open at most. Keep it below the backends' idle timeout. 0 turns reuse off.
+      type: integer
+      minimum: 0
+      maximum: 86400
+    http2_check_milliseconds:
+      description: The interval and timeout of the connection check for HTTP/2 and gRPC endpoints without health checks. 0 turns it off.
+      type: integer
+      minimum: 0
+      maximum: 3600000
     lost_backend_seconds:
       description: How long a backend's host may leave packets unacknowledged before its connections fail. 0 leaves that to the other timeouts.
       type: integer
@@ -168,7 +180,7 @@ spec:
       description: Resolves dot segments, repeated slashes and unneeded percent-escapes before routing.
       type: boolean
     raw_urls:
-      description: Accepts bytes above 127 in the URL of an HTTP/1 request, as HTTP/2 does.
+      description: Accepts bytes above 127 in the URL of an HTTP/1 request, as HTTP/2 does. HAProxy then drops a header with an invalid name instead of rejecting the request.
       type: boolean
     trusted_proxies:
       description: The networks of proxies whose forwarding headers name the client's address and scheme.
@@ -397,6 +409,8 @@ spec:
         {{ hook("defaults") }}
       {% endset %}
       defaults haptic
+        {# HAProxy has no timeout for idle connections. A single one lasts three such periods, and each doubling of a pool adds one. #}
+        default-server pool-purge-delay {{ backend_idle_seconds * 100 }}ms
       {{ defaults }}
       {% from "haptic-connections" import allow_connection_reuse %}{{ allow_connection_reuse(defaults) }}
 
@@ -456,6 +470,28 @@ spec:
         {% macro reuses_for_unsafe_methods(own_texts) %}
           {% set handles_connections = own_texts | select | map("directives", own_handling) | select | list %}
           {{ returns(collected("_connection-reuse", "unsafe") | length > 0 and not handles_connections) }}
+        {% endmacro %}
+
+        {# Prints an expression that has a value only for a backend with HTTP/2 servers. With a map, it needs no profile of its own. #}
+        {% macro http2_scheme() %}be_name,map_str({{ map_file("haptic-schemes.map") }}){% endmacro %}
+
+        {# Returns whether every request to an HTTP/2 server may keep its retry after an empty response. `_await-response` then
+           responds with 502 before that retry, unless the request is unsent. It cannot prevent a retry on another condition. #}
+        {% macro retries_unsent_requests(own_texts) %}
+          {% set text = own_texts | select | join("\n") %}
+          {% set is_overridden = text | directives("retry-on") or text | directives("http-request", "allow") %}
+          {{ returns(result_of(reuses_for_unsafe_methods, own_texts) and not is_overridden) }}
+        {% endmacro %}
+
+        {# Returns whether these lines may configure health checks, which the default check of HTTP/2 servers would override. #}
+        {% macro configures_checks(text) %}
+          {{ returns(text | directives(["default-server", "http-check", "tcp-check"]) or text | directives("option", ["httpchk", "tcp-check"])) }}
+        {% endmacro %}
+
+        {# Returns the time of the last `timeout connect` in these lines, or else in the section `defaults haptic`. #}
+        {% macro connect_timeout_of(text) %}
+          {% set own = text | directives("timeout", "connect") | map("last") | list %}
+          {{ returns((collected("_connection-reuse", "connect-timeout") + own) | last) }}
         {% endmacro %}
     _frontend:
       template: |
@@ -522,7 +558,8 @@ spec:
         {% endmacro %}
     _raw-urls:
       template: |
-        {# Only for a frontend that repeats HAProxy's checks, or whose requests come from one that does. #}
+        {# Only for a frontend that repeats HAProxy's checks, or whose requests another frontend has checked. A hop needs it even
+           without the setting `raw_urls`, because an HTTP/2 client's URL may have bytes above 127. #}
         option accept-unsafe-violations-in-http-request
     _replaced-responses:
       template: |
@@ -783,8 +820,10 @@ spec:
       template: |
         {% from "_stages" import stage %}
         {% call stage("target") %}
-        {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
         {% set is_absolute %}{ fc_http_major 1 } !{ url_beg / } !{ url '*' }{% endset %}
+        # A tunnel, a URL without a path, or one with user information could reach another path than that of its route.
+        http-request deny deny_status 400 if { method CONNECT } || {{ is_absolute }} !{ path_beg / } || {{ is_absolute }} { url,field(3,/) -m sub @ }
+        {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
         # An absolute URL must name the same host as the header.
         http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
         http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
@@ -883,12 +922,15 @@ spec:
       template: |
         {# Lets the bundled backends reuse connections for more requests, as far as the lines of the section `defaults haptic` allow. #}
         {% macro allow_connection_reuse(defaults) %}
-          {% from "_connections" import own_handling %}
+          {% from "_connections" import configures_checks, own_handling %}
           {% from "_stages" import has_engine %}
           {% if not defaults | directives("http-reuse") %}{{ emit("_connection-reuse", key=["first"]) }}{% endif %}
           {% if result_of(has_engine) and defaults | directives(own_handling) | length <= error_pages | length %}
             {{ emit("_connection-reuse", key=["unsafe"]) }}
           {% endif %}
+          {% if not result_of(configures_checks, defaults) %}{{ emit("_connection-reuse", key=["checks"]) }}{% endif %}
+          {% set timeouts = [connect_timeout] + defaults | directives("timeout", "connect") | map("last") | list %}
+          {{ emit("_connection-reuse", key=["connect-timeout"], value=timeouts | last) }}
         {% endmacro %}
     haptic-http/frontend:
       template: |

@@ -120,11 +120,13 @@ spec:
     _gateway-retries:
       template: |
         {% from "_routing-hops" import wait_for_small_body %}
+        {% from "_connections" import http2_scheme, retries_unsent_requests %}
         retries {{ rules.route_retry[0] }}
         {% if rules.route_retry[0] != "0" %}
         retry-on {{ (["conn-failure", "empty-response"] + rules.route_retry[1:]) | words }}
         {# The backend may have processed a request to which it has not responded. The hop for deadlines retries these on `codes`. #}
-        http-request disable-l7-retry if { method POST PATCH }
+        {% set retries_unsent = rules.route_retry | length == 1 and not _is_repeatable and result_of(retries_unsent_requests, _own_texts | default([])) %}
+        http-request disable-l7-retry if { method POST PATCH }{% if retries_unsent %} !{ {{ http2_scheme() }} -m found }{% endif +%}
         {# The retries stop when the client is gone or the deadline has passed. #}
         option abortonclose
         {{ wait_for_small_body() }}

@@ -20,7 +20,7 @@ spec:
           description: Sends the path to the backend as the client spelt it. Routes and access control still use the normalised one.
           type: boolean
         raw_urls:
-          description: '`false` turns the setting `raw_urls` off.'
+          description: '`false` turns the setting `raw_urls` off. Only that setting turns it on.'
           type: boolean
         forwarded_host:
           description: Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it off if they pass on a client's header.
@@ -36,7 +36,6 @@ spec:
     server_timeout: 60s
     nginx_defaults:
       original_path: true
-      raw_urls: true
       forwarded_host: true
       underscores_in_headers: false
       backend_server_header: false
@@ -479,7 +478,7 @@ spec:
               'false': false
             access: true
             reload: true
-            text: Verifies the backend's certificate. It requires `proxy-ssl-secret`.
+            text: Verifies the backend's certificate. It requires `proxy-ssl-secret`. An ExternalName is verified unless the value is `off`.
           proxy-ssl-name:
             option: nginx-ssl-name
             pattern: '[A-Za-z0-9](?:[A-Za-z0-9.-]{0,251}[A-Za-z0-9])?'

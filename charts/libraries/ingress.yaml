@@ -326,17 +326,28 @@ spec:
             {% set resolved = dict(resolved, keywords=dict(resolved.keywords, pool_max_conn=0)) %}
           {% endif %}
         {% endif %}
+        {# HAProxy cannot send a stream to another HTTP/2 server, so a dead one must leave the rotation. #}
+        {% from "_connections" import configures_checks %}
+        {% set needs_check = resolved.keywords | dig("proto") == "h2" and http2_check_milliseconds > 0 and not resolved.keywords | dig("check")
+            and not resolved.external and not wanted.is_upstream and collected("_connection-reuse", "checks") | length > 0
+            and not result_of(configures_checks, own_texts | select | join("\n")) %}
 
         {% macro section(name, servers) %}
           {% call backend(name, **resolved.profile) %}
             {% set rules, external = resolved.rules, resolved.external %}
             {% set _is_repeatable, _own_texts = is_repeatable, own_texts %}
             {% if resolved.has_default_retries %}{% include "ingress-retries" %}{% endif +%}
+            {% set _rule_lines %}
             {% if rules %}{% include "_backend-rules" %}{% endif %}
             {% if own_rules %}{{ own_rules }}{% endif +%}
+            {% endset %}
+            {{ _rule_lines }}
             {% if external %}{% include "_external-name" %}{% endif %}
             {% for name, address, port, disabled, spare in servers %}
-              {{ server(name, address, port, weight=server_weight, merge=true, disabled=disabled, **resolved.keywords) }}
+              {# With `port`, the check needs no TLS handshake. #}
+              {% set keywords = dict(resolved.keywords, check=true, port=port, inter=http2_check_milliseconds ~ "ms", fastinter="50ms", fall=2, rise=1)
+                  if needs_check else resolved.keywords %}
+              {{ server(name, address, port, weight=server_weight, merge=true, disabled=disabled, **keywords) }}
               {% if spare %}{% include "_spare-server" %}{% endif %}
             {% endfor %}
             {% if resolved.profile.mode == "http" %}{% include "_last-rules" %}{% endif %}
@@ -539,9 +550,18 @@ spec:
     _last-rules:
       template: |
         {# The last rules of every HTTP backend. `_own_texts` have the operator's lines. #}
-        {% from "_connections" import reuses_for_unsafe_methods %}
-        {% if not _is_repeatable and result_of(reuses_for_unsafe_methods, _own_texts | default([])) %}
+        {% from "_connections" import http2_scheme, reuses_for_unsafe_methods %}
+        {% set can_await = result_of(reuses_for_unsafe_methods, _own_texts | default([])) %}
+        {% set scheme = http2_scheme() %}
+        {% if annotation_vocabularies is defined %}
+        {# Every other rule sees the normalised path. One that a rule has edited stays as it is. #}
+        # Some routes get the path as the client has sent it.
+        http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
+        {% endif %}
+        {% if can_await and not _is_repeatable %}
         {% include "_await-response" %}
+        {% elif can_await %}
+        {% include "_await-connection" %}
         {% elif not _is_repeatable %}
         {# If a reused connection fails, HAProxy tells the client that nothing has happened, and the client repeats the request.
            The TOS stays as it is, but setting one selects a pool of its own, in which `close` leaves no connection. #}
@@ -549,13 +569,7 @@ spec:
         http-request set-bc-tos 0 unless { method GET HEAD OPTIONS }
         http-request add-header Connection close if !{ method GET HEAD OPTIONS } || !{ internal.htx.has_eom }
         {% endif %}
-        {% if annotation_vocabularies is defined %}
-        {# Every other rule sees the normalised path. One that a rule has edited stays as it is. #}
-        # Some routes get the path as the client has sent it.
-        http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
-        {% endif %}
-        {# With a map, these backends need no profile of their own. HAProxy would send the client's scheme, or else `https`. #}
-        {% set scheme = "be_name,map_str(" ~ map_file("haptic-schemes.map") ~ ")" %}
+        {# HAProxy would send the client's scheme, or else `https`. #}
         # An HTTP/2 backend gets the scheme of its own connection, and an authority.
         http-request set-uri %[{{ scheme }}]://%[req.fhdr(host)]%[pathq] if { {{ scheme }} -m found } { path_beg / } { req.fhdr(host) -m reg ^[^/@]+$ }
     _lookup-authority:
@@ -707,14 +721,17 @@ spec:
       template: |
         {# A backend may close an idle connection just as HAProxy reuses it. With retries, a client's first request can take that risk. #}
         {% if retry_safe_requests %}
+        {% from "_connections" import http2_scheme, retries_unsent_requests %}
+        {% set retries_unsent = not _is_repeatable and result_of(retries_unsent_requests, _own_texts | default([])) %}
+        {% set or_http2 %}{% if retries_unsent %} || { {{ http2_scheme() }} -m found }{% endif %}{% endset %}
         retry-on conn-failure empty-response
         {% if not _is_repeatable and collected("_connection-reuse", "first") | length %}http-reuse always{% endif +%}
         {% if nginx_defaults is defined %}
         {# nginx also repeats these. #}
         http-request set-var(txn.is_retried) int(1) if { method PUT DELETE } { var(txn.filters),param(nginx) -m found } { internal.htx.has_eom }
-        http-request disable-l7-retry unless { method GET HEAD OPTIONS } || { var(txn.is_retried) -m found }
+        http-request disable-l7-retry unless { method GET HEAD OPTIONS } || { var(txn.is_retried) -m found }{{ or_http2 }}
         {% else %}
-        http-request disable-l7-retry unless { method GET HEAD OPTIONS }
+        http-request disable-l7-retry unless { method GET HEAD OPTIONS }{{ or_http2 }}
         {% endif %}
         {% endif %}
     ingress:
@@ -788,20 +805,22 @@ spec:
         {% endmacro %}
 
         {# Declares a backend with the endpoints of a Service port, or with the rules and servers of a call block. #}
-        {% macro declare_backend(name, service=none, protocol=none, balance="roundrobin", mode="http", options={}) %}
+        {% macro declare_backend(name, service=none, protocol=none, balance="roundrobin", mode="http", options={}, ca_secret=none, skip_tls_verify=false) %}
           {% if caller is defined %}
             {% set body = caller %}
             {% call backend(name, from="haptic" if mode == "http" else "haptic-tcp", mode=mode, balance=balance,
                 hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}
               {% set own_rules %}{% if mode == "http" %}{% with wanted = {"name": name} %}{% include "_route-backend" %}{% endwith %}{% endif %}{% endset %}
               {% set _own_texts = [own_rules, body()] %}
+              {% set _rule_lines = _own_texts | join("\n") %}
               {% if own_rules %}{{ own_rules }}{% endif +%}
               {{ _own_texts[1] }}
               {% if mode == "http" %}{% include "_last-rules" %}{% endif %}
             {% endcall %}
           {% else %}
+            {% set trust = {"ca": ca_secret} if ca_secret else {"skip_verify": true} if skip_tls_verify else {} %}
             {% set wanted = {"name": name, "namespace": service.namespace, "service": service.name, "port": service.port,
-                "kind": "timed" if mode == "http" else mode, "balance": balance, "policy": {"protocol": protocol} if protocol else {}, "options": options or {}} %}
+                "kind": "timed" if mode == "http" else mode, "balance": balance, "policy": dict(trust, protocol=protocol) if protocol else trust, "options": options or {}} %}
             {% set own_rules %}{% if mode == "http" %}{% include "_route-backend" %}{% endif %}{% endset %}
             {% include "_backend" %}
           {% endif %}

@@ -101,6 +101,50 @@ spec:
         http-response deny deny_status 500 {{ is_changed }}
         {% with condition = "reviewed" %}{% include "_replaced-responses" ignore missing %}{% endwith %}
         {% endif %}
+    _remote-rules:
+      template: |
+        {# Connects to the host in the header `x-haptic-remote: NAME|PORT|ADDRESS`. The address is empty unless it is known. #}
+        {% set own = namespace(ports=[]) %}
+        {% for gateway, port, mode in collected_keys("gateway-sockets") if mode in ["http", "https"] %}
+          {% set own.ports = own.ports + [(collected("gateway-ports", gateway, port) | first).bind_port] %}
+        {% endfor %}
+        http-reuse always
+        retry-on conn-failure empty-response
+        http-request disable-l7-retry unless { method GET HEAD OPTIONS }
+        http-request set-var(txn.remote) req.fhdr(x-haptic-remote),field(1,|)
+        http-request set-var(txn.address) req.fhdr(x-haptic-remote),field(3,|),ipmask(32,128)
+        http-request do-resolve(txn.address,haptic,{{ external_names.prefer }}) var(txn.remote) unless { var(txn.address) -m found }
+        http-request deny deny_status 503 unless { var(txn.address) -m found }
+        {% if external_names.denied_networks %}
+        http-request deny deny_status 503 if { var(txn.address) -m ip -f {{ file("external-name-denied.list", external_names.denied_networks | join("\n") ~ "\n") }} }
+        {% endif %}
+        http-request set-dst var(txn.address)
+        http-request set-dst-port req.fhdr(x-haptic-remote),field(2,|)
+        {# A name that is also the request's host, such as `$host`, may lead back to the HTTP and HTTPS ports. #}
+        {% for port in [http_port, https_port | default(http_port)] + own.ports | select | unique | sort %}
+        acl haptic_http_port dst_port {{ port }}
+        {% endfor %}
+        http-request set-var(txn.own_host) int(1) if { req.hdr(host),host_only,lower,strcmp(txn.remote) eq 0 } !{ var(txn.remote),ipmask(32,128) -m found } !{ dst 127.0.0.1 ::1 } haptic_http_port
+        {% with port = "dst_port" %}{% include "_denied-destinations" ignore missing %}{% endwith %}
+        http-request del-header x-haptic-remote
+    _remote-server:
+      template: |
+        {# Exists only while a URL has the port `item[0]`, because HAProxy rejects `@system-ca` on a host without CAs. #}
+        {# HAProxy verifies the SNI name. Without one, it would accept every name unless `verifyhost` is set. #}
+        {{ server("port" ~ item[0], "0.0.0.0", item[0], weight=0,
+            ssl=true, sni="var(txn.remote)", verify="required", verifyhost="invalid", ca_file="@system-ca") }}
+    _remote-with-ca:
+      template: |
+        {# Declares the backend for the URLs that the CAs in one Secret verify. #}
+        {% from "_secrets" import find, read %}
+        {% set name, secret_namespace, secret_name = item %}
+        {% set pem = result_of(read, result_of(find, "secrets", secret_namespace, secret_name), "ca.crt") %}
+        {% set rules %}{% include "_remote-rules" %}{% endset %}
+        {# A new file name reloads HAProxy, which ends the connections that a removed CA has verified. #}
+        {% set path = ca_file("remote_" ~ (pem | sha256)[:32] ~ ".pem", pem) %}
+        backend {{ name }} from haptic
+          {{ rules | trim | indent(2) }}
+          server remote 0.0.0.0 ssl sni var(txn.remote) verify required verifyhost invalid ca-file {{ path }}
     _request-host-messages:
       template: |
         {# The host enforces each check's deadline. `timeout processing` covers a host that does not respond. #}
@@ -171,7 +215,7 @@ spec:
         {% from "_routing-hops" import enter_hop, is_rpc, socket %}
         {% from "_grpc" import is_grpc, set_grpc_status %}
         backend haptic-metered from haptic
-          # The hop for a request whose bytes are counted, or whose response a plugin must see.
+          # The hop for a request whose bytes are counted, or whose response waits for a plugin or an error page.
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
           {% include "_inherited-compression" ignore missing %}
@@ -196,42 +240,15 @@ spec:
           {# HTTP/2 cannot tell an accepted upgrade from an ordinary response. #}
           use-server upgrade if { req.fhdr(upgrade) -m found } !{ var(txn.body_limit) -m found }
           use-server internal-http1 if { req.fhdr(upgrade) -m found }
-          {# With HTTP/2, an early response resets the upload, and HAProxy then drops a response that waits for a plugin. #}
+          {# HAProxy drops a response that waits if the upload is reset. HTTP/2 resets it after an early response, and HTTP/1 drains it. #}
+          acl haptic_response_waits var(txn.response_checks) -m found
+          acl haptic_response_waits var(txn.replaces_errors) -m found
           use-server internal if {{ is_rpc() }} !{ req.fhdr(expect) -m found }
-          use-server internal-http1 if { var(txn.response_checks) -m found } !{ method GET HEAD OPTIONS } !{ var(txn.buffered) -m found }
+          use-server internal-http1 if haptic_response_waits !{ method GET HEAD OPTIONS } !{ var(txn.buffered) -m found }
           server internal {{ socket("metered") }} proto h2
           server internal-http1 {{ socket("metered") }} weight 0
           server upgrade {{ socket("upgrade") }} weight 0
 
-        {% set own = namespace(ports=[]) %}
-        {% for gateway, port, mode in collected_keys("gateway-sockets") if mode in ["http", "https"] %}
-          {% set own.ports = own.ports + [(collected("gateway-ports", gateway, port) | first).bind_port] %}
-        {% endfor %}
-        {# Connects to the host in the header `x-haptic-remote: NAME|PORT|ADDRESS`. The address is empty unless it is known. #}
-        {% for name in ["haptic-remote", "haptic-remote-tls"] %}
-        backend {{ name }} from haptic
-          http-reuse always
-          retry-on conn-failure empty-response
-          http-request disable-l7-retry unless { method GET HEAD OPTIONS }
-          http-request set-var(txn.remote) req.fhdr(x-haptic-remote),field(1,|)
-          http-request set-var(txn.address) req.fhdr(x-haptic-remote),field(3,|),ipmask(32,128)
-          http-request do-resolve(txn.address,haptic,{{ external_names.prefer }}) var(txn.remote) unless { var(txn.address) -m found }
-          http-request deny deny_status 503 unless { var(txn.address) -m found }
-          {% if external_names.denied_networks %}
-          http-request deny deny_status 503 if { var(txn.address) -m ip -f {{ file("external-name-denied.list", external_names.denied_networks | join("\n") ~ "\n") }} }
-          {% endif %}
-          http-request set-dst var(txn.address)
-          http-request set-dst-port req.fhdr(x-haptic-remote),field(2,|)
-          {# A name that is also the request's host, such as `$host`, may lead back to the HTTP and HTTPS ports. #}
-          {% for port in [http_port, https_port | default(http_port)] + own.ports | select | unique | sort %}
-          acl haptic_http_port dst_port {{ port }}
-          {% endfor %}
-          http-request set-var(txn.own_host) int(1) if { req.hdr(host),host_only,lower,strcmp(txn.remote) eq 0 } !{ var(txn.remote),ipmask(32,128) -m found } !{ dst 127.0.0.1 ::1 } haptic_http_port
-          {% with port = "dst_port" %}{% include "_denied-destinations" ignore missing %}{% endwith %}
-          http-request del-header x-haptic-remote
-          server remote 0.0.0.0{% if name is endingwith("tls") %} ssl verify none sni var(txn.remote){% endif +%}
-
-        {% endfor %}
         backend haptic-connections from haptic
           stick-table type binary len 20 size 1m expire 10s store conn_cur
 
@@ -327,3 +344,23 @@ spec:
         {# A filter would slow down every request of its section, and a backend that has one cannot be added at run time. #}
         # Backend: a request whose bytes are counted takes a second hop inside HAProxy.
         use_backend haptic-metered if { var(txn.metered) -m found }
+    units/61-haptic-remote:
+      template: |
+        {# The backends for URLs. Each kind of trust has its own, and HAProxy reuses a connection or a TLS session only for the same SNI name. #}
+        {# This runs after the units that read the URLs. #}
+        {% set rules %}{% include "_remote-rules" %}{% endset %}
+        backend haptic-remote from haptic
+          {{ rules | trim | indent(2) }}
+          server remote 0.0.0.0
+
+        backend haptic-remote-unverified from haptic
+          {{ rules | trim | indent(2) }}
+          server remote 0.0.0.0 ssl verify none sni var(txn.remote)
+
+        backend haptic-remote-tls from haptic
+          {{ rules | trim | indent(2) }}
+          # The system's CAs verify the name. Each port of an https URL has a server.
+          use-server port%[dst_port] if TRUE
+          {{ render_each("_remote-server", collected_keys("_remote-ports")) }}
+
+        {{ render_each("_remote-with-ca", collected_keys("_remote-authorities")) }}

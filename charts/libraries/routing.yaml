@@ -11,18 +11,96 @@ spec:
   files:
     haptic-await.lua:
       template: |
-        -- Waits until a backend responds, or the request fails. If the backend's connection has failed, it sets `txn.is_lost`.
-        --
-        -- In `term_events`, `S` is the backend's side of the stream, `s` the client's, and `E` the backend's connection. The number 1
-        -- is a shutdown for writing, 4 an error in sending, and 2, 3, 5 and 6 are the ways in which reading ends.
+        -- Waits for a backend's connection and its response. docs/development/frontend.md#connection-reuse has the reasons.
+
+        -- HAProxy's flags of a connection, `CO_FL_*`, and of the backend's side of a stream, `SC_FL_*`.
+        local WAIT_L4_CONN, WAIT_L6_CONN = 0x400000, 0x800000
+        local ERROR, NEED_ROOM, ABRT_DONE, SHUT_DONE, EOS = 0x4, 0x200, 0x10000, 0x20000, 0x40000
+        local MILLISECONDS = { us = 0.001, [""] = 1, ms = 1, s = 1000, m = 60000, h = 3600000, d = 86400000 }
+        -- A client writes the headers and the only message of a gRPC call within this time.
+        local MESSAGE_DELAY_MS = 5
+        -- A full buffer does not wake the stream.
+        local POLL_MS = 250
+
+        local function connection_flags(txn)
+          return tonumber(txn.sf:bs_debug_str(8):match("conn%.flg=(0x%x+)") or 0)
+        end
+
+        local function stream_flags(txn)
+          local state = txn.sf:bs_debug_str(1)
+          return tonumber(state:match("%.sc%.flg=(0x%x+)") or state:match("%.sc=%w+%(%.flg=(0x%x+)") or ERROR)
+        end
+
+        -- Returns whether the time that began with the first call has yet to pass. If so, the stream wakes at its end.
+        local function has_time_left(txn, variable, milliseconds)
+          local time = core.now()
+          local now = time.sec * 1000 + time.usec // 1000
+          local deadline = txn:get_var(variable) or now + milliseconds
+          if now >= deadline then return false end
+          txn:set_var(variable, deadline)
+          act.wake_time(deadline - now)
+          return true
+        end
+
+        -- Before 3.4, HAProxy cannot report the timeout.
+        local function connect_timeout(txn, configured)
+          if txn.f.cur_connect_timeout then return txn.f:cur_connect_timeout() or 0 end
+          local number, unit = configured:match("(%d+)(%a*)")
+          return math.ceil(number * MILLISECONDS[unit])
+        end
+
+        -- The fetch `status` reads only the first response in the buffer.
+        local function last_status(txn)
+          local last = txn.f:internal_htx_nbblks() - 1
+          while txn.f:internal_htx_blk_type(tostring(last + 1)) ~= "HTX_BLK_UNUSED" do last = last + 1 end
+          for position = last, 0, -1 do
+            local status = txn.sf:internal_htx_blk_start_line(tostring(position)):match(" (%d+)")
+            if status then return tonumber(status) end
+          end
+        end
+
+        core.register_action("haptic_await_message", { "http-req" }, function(txn)
+          local is_waiting = txn.f:req_body_len() == 0 and has_time_left(txn, "txn.message_deadline", MESSAGE_DELAY_MS)
+          return is_waiting and act.YIELD or act.CONTINUE
+        end)
+
+        -- Sets `txn.is_unsent` if the connection fails or times out before HAProxy can write a byte of the request.
+        core.register_action("haptic_await_connection", { "tcp-res" }, function(txn, configured_timeout)
+          txn:unset_var("txn.is_unsent")
+          -- `bc_reused` stays set after a retry.
+          local is_reused = txn.f:bc_reused() == 1 and txn.f:txn_conn_retries() == 0
+          if not is_reused and connection_flags(txn) & (WAIT_L4_CONN | WAIT_L6_CONN) ~= 0 then
+            local timeout = connect_timeout(txn, configured_timeout)
+            local is_open = stream_flags(txn) & (ERROR | EOS | ABRT_DONE) == 0
+            if is_open and (timeout == 0 or has_time_left(txn, "txn.connect_deadline", timeout)) then return act.YIELD end
+            txn:set_var("txn.is_unsent", 1)
+          end
+          txn:unset_var("txn.connect_deadline")
+          return act.CONTINUE
+        end, 1)
+
+        -- Stops the rules after a final response, a timeout or the client's abort. Otherwise the next rules respond with 502.
         core.register_action("haptic_await_response", { "tcp-res" }, function(txn)
-          if txn.f:status() then return act.CONTINUE end
-          local stream, backend = txn.sf:term_events():match("^[^,]*,[^,]*,[^,]*,([^,]*),([^,]*),")
-          local first = stream:gsub("S[14]", ""):sub(1, 2)
-          -- After an error in sending, a response may still arrive.
-          local is_lost = first:match("S[2356]") or first == "" and stream:match("S4") and backend:match("E[2356]")
-          if not is_lost then return first == "" and act.YIELD or act.CONTINUE end
-          txn:set_var("txn.is_lost", 1)
+          local status = txn.f:status()
+          if status then
+            if status >= 200 then return act.STOP end
+            status = last_status(txn)
+            -- An operator's own HTTP/2 server may get `Expect` on a reused connection, and its client waits for the 100.
+            if status >= 200 or status == 101 or txn:get_var("txn.needs_new_connection") then return act.STOP end
+            act.wake_time(POLL_MS)
+          end
+
+          -- The flags cost more than the events, of which a healthy request has none.
+          local events = txn.sf:term_events()
+          if not status and not events:find("%d") then return act.YIELD end
+          local flags = stream_flags(txn)
+          if flags & (ERROR | EOS | ABRT_DONE | NEED_ROOM) == 0 then return act.YIELD end
+
+          -- `S7` is the backend's timeout. `s2`, `s3`, `s5` and `s6` are the ways in which reading from the client ends.
+          local stream = events:match("^[^,]*,[^,]*,[^,]*,([^,]*)")
+          local is_abandoned = flags & SHUT_DONE ~= 0 and stream:find("s[2356]")
+          if flags & ERROR == 0 and (stream:find("S7") or is_abandoned) then return act.STOP end
+
           -- The access log has the state that HAProxy gives this failure on a new connection.
           txn:set_var("txn.hop_state", "SH")
           return act.CONTINUE
@@ -254,23 +332,45 @@ spec:
 
         core.register_filter("deadlines", Deadlines, function(prototype) return prototype end)
   templateSnippets:
+    _await-connection:
+      template: |
+        {# HAProxy treats a new HTTP/2 connection as established at once, so it applies neither `timeout connect` nor `conn-failure`.
+           `close` turns both into an empty response. #}
+        {% from "_connections" import connect_timeout_of, http2_scheme %}
+        {# From 3.4 on, the action reads the request's own timeout. #}
+        {% set timeout = 0 if haproxy.at_least(3, 4) else result_of(connect_timeout_of, _rule_lines | default("")) %}
+        # The remaining `http-request` rules are for HTTP/2 backends. An attempt ends if its connection is not established in time.
+        http-request allow unless { {{ http2_scheme() }} -m found }
+        http-request set-var(txn.is_http2) int(1)
+        tcp-response inspect-delay 24d
+        tcp-response content accept if { method GET HEAD OPTIONS } !{ var(txn.is_http2) -m found }
+        tcp-response content lua.haptic_await_connection {{ timeout }} if { var(txn.is_http2) -m found }
+        tcp-response content close if { var(txn.is_unsent) -m found }
     _await-response:
       template: |
         {# If a reused connection fails, HAProxy tells the client that nothing has happened, and the client repeats the request. The rules
-           of `tcp-response` run before that. But they end with the first response, which may be 100 Continue. #}
-        {% set needs_new_connection %}!{ method GET HEAD OPTIONS } { req.fhdr(expect) -m found }
+           of `tcp-response` run before that. They hold back interim responses, so a client must not depend on the backend's 100 Continue. #}
+        {% from "_connections" import http2_scheme %}
+        {% set is_http2 %}{ {{ http2_scheme() }} -m found }{% endset %}
+        {% set needs_new_connection %}{ req.fhdr(expect) -m found } !{{ is_http2 }}
           {#- nginx would repeat these, which HAProxy cannot do before it has the whole body. #}
-          {%- if nginx_defaults is defined %} || { method PUT DELETE } { var(txn.filters),param(nginx) -m found } !{ internal.htx.has_eom }{% endif %}
+          {%- if nginx_defaults is defined %} || { method PUT DELETE } { var(txn.filters),param(nginx) -m found } !{ internal.htx.has_eom } !{{ is_http2 }}{% endif %}
         {%- endset %}
+        {# No rule follows these in the backend. #}
+        http-request allow if { method GET HEAD OPTIONS } !{{ is_http2 }}
         {# The TOS stays as it is, but setting one selects a pool of its own, in which `close` leaves no connection. #}
         # A request that must not run twice gets 502 if its reused connection fails. Where that is impossible, it gets a new one.
-        http-request set-bc-tos 0 if {{ needs_new_connection }}
-        http-request add-header Connection close if {{ needs_new_connection }}
-        tcp-response inspect-delay 24d
-        tcp-response content accept if { method GET HEAD OPTIONS } || !{ bc_reused } || { var(txn.is_retried) -m found }
+        http-request set-var(txn.needs_new_connection) int(1) if {{ needs_new_connection }}
+        http-request set-bc-tos 0 if { var(txn.needs_new_connection) -m found }
+        http-request add-header Connection close if { var(txn.needs_new_connection) -m found }
+        {% include "_await-connection" %}
+        # HAProxy can send a request to another HTTP/2 server only if it holds all of it.
+        http-request wait-for-body time {{ client_timeout }} at-least 1 if { req.fhdr(expect) -m str -i 100-continue }
+        http-request lua.haptic_await_message unless { internal.htx.has_eom }
+        tcp-response content accept if { method GET HEAD OPTIONS } || !{ bc_reused } !{ var(txn.is_http2) -m found } || { var(txn.is_retried) -m found }
         tcp-response content lua.haptic_await_response
-        tcp-response content lua.haptic_send_502 if { var(txn.is_lost) -m found }
-        tcp-response content lua.haptic_end_response if { var(txn.is_lost) -m found }
+        tcp-response content lua.haptic_send_502
+        tcp-response content lua.haptic_end_response
     _decision-rules:
       template: |
         {# The rules that only the last call of the engine has. #}

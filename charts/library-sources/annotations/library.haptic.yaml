@@ -65,7 +65,7 @@ spec:
           backend-protocol: {basic: true, pattern: "http|https|h2c|h2|grpc|grpcs", expected: "http, https, h2c, h2, grpc or grpcs", text: "Selects the protocol for the backends. The default follows `appProtocol`."}
           backend-ca-secret: {basic: true, reload: true, pattern: "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?", expected: "a Secret in the same namespace", text: "Verifies the backend's certificate and name with the Secret's `ca.crt`."}
           backend-client-secret: {basic: true, pattern: "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?", expected: "a Secret in the same namespace", text: "Presents the Secret's certificate to the backend."}
-          backend-server-name: {basic: true, pattern: "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?", expected: "a DNS name", text: "Sets the SNI name for the backend, which is also the name to verify. The default is `SERVICE.NAMESPACE.svc`."}
+          backend-server-name: {basic: true, pattern: "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?", expected: "a DNS name", text: "Sets the SNI name for the backend. A certificate that is verified must have this name. The default is `SERVICE.NAMESPACE.svc`, or the name of an ExternalName."}
           tls-passthrough: {basic: true, reload: true, values: {"true": true, "false": false}, text: "Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`."}
           path-type: {values: {prefix: prefix, exact: exact, begin: begin, regex: regex}, text: "Selects how `ImplementationSpecific` paths match: by whole elements (`prefix`, the default), exactly, as a string prefix (`begin`), or as a regular expression."}
           use-regex: {form: boolean, text: "Reads every path of the Ingress as a case-insensitive regular expression, anchored at its start."}
@@ -217,6 +217,11 @@ spec:
           canary-cookie: {form: name, text: "Selects the canary if this cookie is `always`, and the main backend if it is `never`."}
           canary-weight: {form: integer, max: 1000000000, text: "The canary's share of the remaining requests."}
           canary-weight-total: {form: integer, max: 1000000000, text: "The weight of all requests. The default and the minimum is 100."}
+          auth-ca-secret: {form: secret, reload: true, access: true, text: "Verifies the server of an https `auth-url` with the Secret's `ca.crt`, instead of the system's CAs."}
+          auth-skip-tls-verify: {form: boolean, access: true, text: "Accepts any certificate from the server of `auth-url`, unless a CA is set. Whoever poses as that server gets the credentials and admits clients."}
+          backend-skip-tls-verify: {form: boolean, basic: true, text: "Accepts any certificate from an ExternalName Service, unless a CA is set."}
+          mirror-ca-secret: {form: secret, reload: true, text: "Verifies the server of an https `mirror-url` with the Secret's `ca.crt`, instead of the system's CAs."}
+          mirror-skip-tls-verify: {form: boolean, text: "Accepts any certificate from the server of `mirror-url`, unless a CA is set."}
   extraContextSchema:
     default_annotations:
       description: Annotations of any loaded library that apply to every Ingress, unless it sets the same option itself.

@@ -9,7 +9,6 @@ use serde_json::{Map, Value};
 use super::crypto::without_leading_zeros;
 use crate::{
     cache::{CacheKey, cache_key},
-    claims::text,
 };
 
 const MAX_KEYS: usize = 100;
