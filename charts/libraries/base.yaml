@@ -475,23 +475,32 @@ spec:
         {# Prints an expression that has a value only for a backend with HTTP/2 servers. With a map, it needs no profile of its own. #}
         {% macro http2_scheme() %}be_name,map_str({{ map_file("haptic-schemes.map") }}){% endmacro %}
 
+        {# Returns the words of each line in these texts that starts with these words. #}
+        {% macro lines_in(texts, keyword, argument=none) %}
+          {% set found = namespace(lines=[]) %}
+          {% for text in texts if text %}
+            {% set found.lines = found.lines + (text | directives(keyword, argument) if argument else text | directives(keyword)) %}
+          {% endfor %}
+          {{ returns(found.lines | list) }}
+        {% endmacro %}
+
         {# Returns whether every request to an HTTP/2 server may keep its retry after an empty response. `_await-response` then
            responds with 502 before that retry, unless the request is unsent. It cannot prevent a retry on another condition. #}
         {% macro retries_unsent_requests(own_texts) %}
-          {% set text = own_texts | select | join("\n") %}
-          {% set is_overridden = text | directives("retry-on") or text | directives("http-request", "allow") %}
-          {{ returns(result_of(reuses_for_unsafe_methods, own_texts) and not is_overridden) }}
+          {% set is_overridden = result_of(lines_in, own_texts, "retry-on") or result_of(lines_in, own_texts, "http-request", "allow") %}
+          {{ returns(not is_overridden and result_of(reuses_for_unsafe_methods, own_texts)) }}
         {% endmacro %}
 
-        {# Returns whether these lines may configure health checks, which the default check of HTTP/2 servers would override. #}
-        {% macro configures_checks(text) %}
-          {{ returns(text | directives(["default-server", "http-check", "tcp-check"]) or text | directives("option", ["httpchk", "tcp-check"])) }}
+        {# Returns whether these texts may configure health checks, which the default check of HTTP/2 servers would override. #}
+        {% macro configures_checks(texts) %}
+          {{ returns(result_of(lines_in, texts, ["default-server", "http-check", "tcp-check"])
+              or result_of(lines_in, texts, "option", ["httpchk", "tcp-check"])) }}
         {% endmacro %}
 
-        {# Returns the time of the last `timeout connect` in these lines, or else in the section `defaults haptic`. #}
-        {% macro connect_timeout_of(text) %}
-          {% set own = text | directives("timeout", "connect") | map("last") | list %}
-          {{ returns((collected("_connection-reuse", "connect-timeout") + own) | last) }}
+        {# Returns the time of the last `timeout connect` in these texts, or else in the section `defaults haptic`. #}
+        {% macro connect_timeout_of(texts) %}
+          {% set own = result_of(lines_in, texts, "timeout", "connect") | map("last") | list %}
+          {{ returns(own | last if own else collected("_connection-reuse", "connect-timeout") | first) }}
         {% endmacro %}
     _frontend:
       template: |
@@ -928,10 +937,16 @@ spec:
           {% if result_of(has_engine) and defaults | directives(own_handling) | length <= error_pages | length %}
             {{ emit("_connection-reuse", key=["unsafe"]) }}
           {% endif %}
-          {% if not result_of(configures_checks, defaults) %}{{ emit("_connection-reuse", key=["checks"]) }}{% endif %}
+          {% if not result_of(configures_checks, [defaults]) %}{{ emit("_connection-reuse", key=["checks"]) }}{% endif %}
           {% set timeouts = [connect_timeout] + defaults | directives("timeout", "connect") | map("last") | list %}
           {{ emit("_connection-reuse", key=["connect-timeout"], value=timeouts | last) }}
         {% endmacro %}
+
+        {# Prints the alternative that keeps the retry of an HTTP/2 request, if it is used only for a request that was not sent. #}
+        {% macro or_unsent_http2(own_texts) %}
+          {%- from "_connections" import http2_scheme, retries_unsent_requests %}
+          {%- if result_of(retries_unsent_requests, own_texts) %} || { {{ http2_scheme() }} -m found }{% endif %}
+        {%- endmacro %}
     haptic-http/frontend:
       template: |
         {% from "_frontend" import frontend_rules, ports_of %}

@@ -330,7 +330,7 @@ spec:
         {% from "_connections" import configures_checks %}
         {% set needs_check = resolved.keywords | dig("proto") == "h2" and http2_check_milliseconds > 0 and not resolved.keywords | dig("check")
             and not resolved.external and not wanted.is_upstream and collected("_connection-reuse", "checks") | length > 0
-            and not result_of(configures_checks, own_texts | select | join("\n")) %}
+            and not result_of(configures_checks, own_texts) %}
 
         {% macro section(name, servers) %}
           {% call backend(name, **resolved.profile) %}
@@ -341,6 +341,7 @@ spec:
             {% if rules %}{% include "_backend-rules" %}{% endif %}
             {% if own_rules %}{{ own_rules }}{% endif +%}
             {% endset %}
+            {% set _rule_texts = [_rule_lines] %}
             {{ _rule_lines }}
             {% if external %}{% include "_external-name" %}{% endif %}
             {% for name, address, port, disabled, spare in servers %}
@@ -721,9 +722,8 @@ spec:
       template: |
         {# A backend may close an idle connection just as HAProxy reuses it. With retries, a client's first request can take that risk. #}
         {% if retry_safe_requests %}
-        {% from "_connections" import http2_scheme, retries_unsent_requests %}
-        {% set retries_unsent = not _is_repeatable and result_of(retries_unsent_requests, _own_texts | default([])) %}
-        {% set or_http2 %}{% if retries_unsent %} || { {{ http2_scheme() }} -m found }{% endif %}{% endset %}
+        {% from "haptic-connections" import or_unsent_http2 %}
+        {% set or_http2 %}{% if not _is_repeatable %}{{ or_unsent_http2(_own_texts | default([])) }}{% endif %}{% endset %}
         retry-on conn-failure empty-response
         {% if not _is_repeatable and collected("_connection-reuse", "first") | length %}http-reuse always{% endif +%}
         {% if nginx_defaults is defined %}
@@ -812,7 +812,7 @@ spec:
                 hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}
               {% set own_rules %}{% if mode == "http" %}{% with wanted = {"name": name} %}{% include "_route-backend" %}{% endwith %}{% endif %}{% endset %}
               {% set _own_texts = [own_rules, body()] %}
-              {% set _rule_lines = _own_texts | join("\n") %}
+              {% set _rule_texts = _own_texts %}
               {% if own_rules %}{{ own_rules }}{% endif +%}
               {{ _own_texts[1] }}
               {% if mode == "http" %}{% include "_last-rules" %}{% endif %}

@@ -338,7 +338,7 @@ spec:
            `close` turns both into an empty response. #}
         {% from "_connections" import connect_timeout_of, http2_scheme %}
         {# From 3.4 on, the action reads the request's own timeout. #}
-        {% set timeout = 0 if haproxy.at_least(3, 4) else result_of(connect_timeout_of, _rule_lines | default("")) %}
+        {% set timeout = 0 if haproxy.at_least(3, 4) else result_of(connect_timeout_of, _rule_texts | default([])) %}
         # The remaining `http-request` rules are for HTTP/2 backends. An attempt ends if its connection is not established in time.
         http-request allow unless { {{ http2_scheme() }} -m found }
         http-request set-var(txn.is_http2) int(1)

@@ -206,8 +206,10 @@ async fn non_tls_peers_and_closed_ports_are_errors() {
     let error = AgentClient::tls(address, controller_identity(&ca)).state(false).await.unwrap_err();
     assert!(matches!(handshake_error(error), HandshakeError::Protocol { .. }));
 
-    // The listener is dropped immediately, so the port is closed.
-    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    // The socket reserves the port without listening on it.
+    let reserved = tokio::net::TcpSocket::new_v4().unwrap();
+    reserved.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let closed = reserved.local_addr().unwrap();
     let error = AgentClient::tls(closed, controller_identity(&ca)).state(false).await.unwrap_err();
     assert!(matches!(&error, ClientError::Connect { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused));
     assert!(error.is_unsent());

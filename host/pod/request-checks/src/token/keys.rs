@@ -7,9 +7,7 @@ use jsonwebtoken::{
 use serde_json::{Map, Value};
 
 use super::crypto::without_leading_zeros;
-use crate::{
-    cache::{CacheKey, cache_key},
-};
+use crate::cache::{CacheKey, cache_key};
 
 const MAX_KEYS: usize = 100;
 const MAX_REPORTED_KEYS: usize = 8;

@@ -16,8 +16,16 @@ use crate::product::{
 };
 
 /// The CamelCase texts in the sources of findings that are not codes.
-const OTHER_WORDS: [&str; 7] =
-    ["ConfigMap", "DaemonSet", "ExtensionRef", "GatewayClass", "IngressClass", "ListenerSet", "RoutePolicy"];
+const OTHER_WORDS: [&str; 8] = [
+    "ConfigMap",
+    "DaemonSet",
+    "ExtensionRef",
+    "GatewayClass",
+    "IngressClass",
+    "ListenerSet",
+    "RoutePolicy",
+    "VerifiedServer",
+];
 
 #[test]
 #[ignore = "make test"]

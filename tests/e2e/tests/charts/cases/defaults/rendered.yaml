@@ -21,6 +21,15 @@ rules:
   - get
   - patch
 - apiGroups:
+  - admissionregistration.k8s.io
+  resources:
+  - validatingwebhookconfigurations
+  resourceNames:
+  - haptic-edge-token
+  verbs:
+  - get
+  - patch
+- apiGroups:
   - apiextensions.k8s.io
   resources:
   - customresourcedefinitions
@@ -258,6 +267,7 @@ spec:
         - --authority-lifetime=87600h
         - --webhook-listen=[::]:10250
         - --webhook-tls=/webhook-tls
+        - --webhook-token-for=haptic-edge
         - --log-format=json
         env:
         - name: POD_NAMESPACE
@@ -1289,3 +1299,17 @@ webhooks:
     - CREATE
     - UPDATE
     scope: '*'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: haptic-edge-token
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.6.0
+  annotations:
+    admissions.enforcer/disabled: 'true'
