@@ -8,7 +8,7 @@ use haptic_command::{
     offline::{self, Loaded, Prepared},
     output,
 };
-use haptic_config::ConfigObjects;
+use haptic_config::{Candidate, ConfigObjects};
 use haptic_haproxy::version::DYNAMIC_BACKENDS;
 use haptic_model::{Digest, Finding, Rendered};
 use haptic_pipeline::quarantine::Exclusions;
@@ -122,7 +122,27 @@ impl PreviewRenderer {
 
     /// Renders the objects with `context` as `extraContext`.
     pub(crate) fn render(&mut self, context: &Value, objects: &[Arc<RawObject>]) -> anyhow::Result<PreviewRender> {
+        let candidate = self.with_context(context).candidate().map_err(failed)?;
+        self.render_candidate(candidate, objects)
+    }
+
+    /// Also writes the outline of each Ingress into a file.
+    pub(crate) fn render_with_outlines(
+        &mut self,
+        context: &Value,
+        objects: &[Arc<RawObject>],
+    ) -> anyhow::Result<PreviewRender> {
         let mut candidate = self.with_context(context).candidate().map_err(failed)?;
+        // The setting is private, so a configuration cannot have it.
+        candidate.templates.extra_context["_ingress_outlines"] = true.into();
+        self.render_candidate(candidate, objects)
+    }
+
+    fn render_candidate(
+        &mut self,
+        mut candidate: Candidate,
+        objects: &[Arc<RawObject>],
+    ) -> anyhow::Result<PreviewRender> {
         // A module may be reachable only from the cluster. Without it, the routes that select the plugin are closed.
         for named in &mut candidate.plugins {
             named.plugin.spec.failure_policy = FailurePolicy::Ignore;

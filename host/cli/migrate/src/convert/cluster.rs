@@ -74,9 +74,7 @@ impl<'a> Simulation<'a> {
             }
             manifests.insert((object.kind.to_string(), name), manifest);
         }
-        let mut with_outlines = context.clone();
-        with_outlines["_ingress_outlines"] = true.into();
-        let before = preview.render(&with_outlines, &objects(supporting_objects, &manifests))?;
+        let before = preview.render_with_outlines(&context, &objects(supporting_objects, &manifests))?;
         let tracer = RouteTracer::new(&preview.loader);
         let plugin_failures = plugin_failures(&before).collect();
         Ok(Self {
