@@ -138,12 +138,16 @@ pub(super) fn is_proxy_stop(text: &str) -> bool {
 fn split_prefix(line: &str) -> Option<(Prefix, &str)> {
     let (label, rest) = line.strip_prefix('[')?.split_once(']')?;
     let level = match label {
-        "ALERT" => Level::ERROR,
-        "WARNING" => Level::WARN,
-        "NOTICE" | "DIAG" => Level::INFO,
+        "ALERT" | "emerg" | "alert" | "crit" | "err" => Level::ERROR,
+        "WARNING" | "warning" => Level::WARN,
+        "NOTICE" | "DIAG" | "notice" | "info" => Level::INFO,
+        "debug" => Level::DEBUG,
         _ => return None,
     };
-    let (pid, text) = rest.trim_start().strip_prefix('(')?.split_once(") :")?;
+
+    // A message of a Lua script has a label in lower case, and then the day and the time.
+    let rest = rest.trim_start_matches(|character: char| character.is_ascii_digit() || matches!(character, ' ' | '/'));
+    let (pid, text) = rest.strip_prefix('(')?.split_once(") :")?;
     Some((Prefix { level, pid: pid.parse().ok() }, text.trim_start()))
 }
 
@@ -161,6 +165,7 @@ mod tests {
             ("[ALERT]    (1) : Current worker (2) exited with code 139 (Segmentation fault)", Level::ERROR),
             ("[NOTICE]   (1) : [WARNING]  (2) : Loading success.", Level::DEBUG),
             ("Proxy f stopped (cumulated conns: FE: 3, BE: 0).", Level::DEBUG),
+            ("[warning] 004/064359 (3) : request engine: no reason is hidden", Level::WARN),
             ("[WARNING]  (3) : [NOTICE]   (1) : Loading success.", Level::DEBUG),
             ("Server b/s is DOWN, reason: Layer4 timeout", Level::WARN),
             ("[ALERT]    (3) : backend 'b' has no server available!", Level::WARN),
