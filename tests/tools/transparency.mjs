@@ -285,10 +285,10 @@ const scenarios = {
     const [response] = await once(request.end("body"), "response");
     assert.equal(String(await read(response)), "closed");
   }],
-  "raw bytes in a query pass": [EVERY_HOP, async (client) => {
+  "raw bytes in a query pass only over HTTP/2": [EVERY_HOP, async (client) => {
     const socket = net.connect(client.port, address);
     socket.write(`GET /?q=ü HTTP/1.1\r\nHost: ${client.host}\r\nConnection: close\r\n\r\n`);
-    assert.match(String(await read(socket)), /^HTTP\/1.1 200/);
+    assert.match(String(await read(socket)), /^HTTP\/1.1 400/);
     assert.equal((await client.send("h2", "GET", Buffer.from("/?q=ü").toString("latin1")))[0], 200);
   }],
   "110 headers pass": [EVERY_HOP, async (client) => {

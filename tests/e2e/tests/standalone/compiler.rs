@@ -42,7 +42,7 @@ fn assert_usable(host: &PluginHost) -> Result<()> {
 
 /// Builds a component with enough functions to compile slowly, but not enough to be rejected before compilation.
 fn slow_module() -> Result<Vec<u8>> {
-    let body = "local.get 0 i64.const 3 i64.mul local.tee 0 i64.popcnt local.set 0 ".repeat(20);
+    let body = "local.get 0 i64.const 3 i64.mul local.tee 0 i64.popcnt local.set 0 ".repeat(60);
     let function = format!("(func (param i64) {body})");
     Ok(wat::parse_str(format!("(component (core module {}))", function.repeat(60_000)))?)
 }

@@ -11,7 +11,7 @@ fn state_and_rendered_files_stay_out_of_git() -> Result<()> {
     directory.ok("git init --quiet && printf /scratch >a/.gitignore && touch a/scratch a/notes")?;
     directory.ok("mkdir -p out/maps && touch out/maps/own.map")?;
 
-    let write = "haptic run m --once --state \"$PWD/a\" && haptic render m --out out";
+    let write = "haptic run m --once --state \"$PWD/a\" 2>&1 && haptic render m --out out";
     directory.ok(write)?;
     let added = directory.ok("git add -A && git ls-files a out")?;
     assert_eq!(added.lines().collect::<Vec<_>>(), ["a/.gitignore", "a/notes", "out/.gitignore", "out/maps/own.map"]);

@@ -30,7 +30,11 @@ async fn run_imported_site(release: &str) -> Result<()> {
     let network = Network::claim()?;
     let mut workspace = Workspace::new()?;
     let site = fixture(release, "imported-site");
-    let relocated = |name| anyhow::Ok(read(&site.join(name))?.replace(RECORDED_NETWORK, &network.prefix()));
+    let relocated = |name| {
+        // Only HAProxy's package creates its user.
+        let text = read(&site.join(name))?.replace("user haproxy", "user nobody");
+        anyhow::Ok(text.replace(RECORDED_NETWORK, &network.prefix()))
+    };
     for file in files(&site)? {
         let target = workspace.path(&format!("{MANIFESTS}/{}", file.display()));
         fs::create_dir_all(target.rsplit_once('/').context("the file has no directory")?.0)?;

@@ -41,5 +41,9 @@ pub(crate) fn render(checkout: &Path, snippets: Value, annotations: &[(&str, &st
     workspace.write_manifest("config.json", &config(spec))?;
     workspace.write_manifest("objects.yaml", OBJECTS)?;
     workspace.write_manifest("ingress.json", &ingress("web", "shop.localhost", "/", annotations, "web"))?;
-    workspace.render("haproxy.cfg")
+
+    // The printed output masks the values of headers.
+    let (code, output) = workspace.run(&["render", "--out", &workspace.path("out")])?;
+    assert_eq!(code, Some(0), "{output}");
+    Ok(std::fs::read_to_string(workspace.path("out/haproxy.cfg"))?)
 }

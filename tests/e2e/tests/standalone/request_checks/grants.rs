@@ -80,8 +80,8 @@ async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> 
     RequestPlugin::new("corrupt")?.install(&shop)?;
     curl(&shop, "corrupt").until(200).await;
     bare.request(&json!({ "timeout": "6s" })).install(&shop)?;
-    curl(&shop, "bare").until(403).await;
-    assert_eq!(curl(&shop, "granted").send().await?.status, 200);
+    haptic.wait_for_message(0, &["would close the route bare.localhost/", "ConfigRefused"]).await;
+    assert_eq!(curl(&shop, "bare").send().await?.status, 200);
     assert_eq!(haptic.processes()?.reloads, reloads);
     secrets_are_not_shown(&shop, &haptic, &haproxy).await
 }

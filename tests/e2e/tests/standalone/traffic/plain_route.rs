@@ -13,9 +13,12 @@ const GATEWAY_PORT: u16 = 8090;
 const LIBRARIES: [&str; 6] = ["tcp", "ingress-nginx", "haproxytech", "haproxy-ingress", "gateway", "metrics"];
 /// The limit for the rules that a request and its response pass in each frontend, with the access log.
 const MAX_RULES: [(&str, usize); 3] = [("http", 73), ("https", 73), ("gateway", 77)];
-/// The limits for all rules and ACLs of a frontend, and for the lines of all scripts.
+/// The limits for all rules and ACLs of a frontend, and for the lines of all scripts but [`AWAIT_SCRIPT`].
 const MAX_FRONTEND_LINES: usize = 121;
-const MAX_LUA_LINES: usize = 300;
+const MAX_LUA_LINES: usize = 280;
+/// This script works around faults of HAProxy. It cannot call the module, which the previous release's agents provide.
+const AWAIT_SCRIPT: &str = "haptic-await.lua";
+const MAX_AWAIT_LINES: usize = 100;
 /// HAProxy cannot add a filter at run time. Without this idle one, a tenant's first check would cause a reload.
 const PRELOADED_FILTER: &str = "filter spoe engine haptic-checks config general/request-host.conf";
 
@@ -82,7 +85,12 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
     scripts.retain(|path, _| {
         path.extension().is_some_and(|extension| extension == "lua") && !path.ends_with("marker.lua")
     });
-    let lua_lines: usize = scripts.values().map(|text| text.split(|byte| *byte == b'\n').count()).sum();
+    let count_lines = |is_await: bool| -> usize {
+        let selected = scripts.iter().filter(|(path, _)| path.ends_with(AWAIT_SCRIPT) == is_await);
+        selected.map(|(_, text)| text.split(|byte| *byte == b'\n').count()).sum()
+    };
+    assert!((1..=MAX_AWAIT_LINES).contains(&count_lines(true)), "{AWAIT_SCRIPT} has {} lines", count_lines(true));
+    let lua_lines = count_lines(false);
     assert!((1..=MAX_LUA_LINES).contains(&lua_lines), "the scripts have {lua_lines} lines");
 
     let http = || shop.curl(HOST, "/a?b");

@@ -126,7 +126,10 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
         }
         for (setting, value) in spec["extraContext"].as_object().into_iter().flatten() {
             let keys = value.as_object().into_iter().flat_map(Map::keys);
-            names.extend(keys.map(|key| format!("{name} setting {setting}.{key}")));
+            // A setting without a default is only in the schema.
+            let schema = &spec["extraContextSchema"][setting];
+            let declared = schema["properties"].as_object().into_iter().flat_map(Map::keys);
+            names.extend(keys.chain(declared).map(|key| format!("{name} setting {setting}.{key}")));
         }
         for vocabulary in spec["extraContext"]["annotation_vocabularies"].as_object().into_iter().flat_map(Map::values)
         {
