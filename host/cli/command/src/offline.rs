@@ -278,7 +278,8 @@ pub fn plugin_loader() -> anyhow::Result<PluginLoader> {
     let host = plugin_host::create()?;
     let modules = builtin::modules().into_iter().map(|(name, bytes)| (name, Bytes::from_static(bytes))).collect();
     let fetcher = Fetcher::new(Transport::new(Limits::default())?, None);
-    Ok(PluginLoader::new(Arc::new(host), modules, Modules::new(fetcher, FetchBackoff::default())))
+    let loader = PluginLoader::new(Arc::new(host), modules, Modules::new(fetcher, FetchBackoff::default()));
+    Ok(loader.with_translator(builtin::translator()))
 }
 
 /// Fetches plugin modules on a separate thread with its own runtime, because the caller may already be inside one.

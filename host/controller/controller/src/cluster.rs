@@ -36,6 +36,7 @@ use haptic_certificates::{CertificateIssuer, CertificateMetrics, CertificateSett
 use haptic_explain::RouteTracer;
 use haptic_haproxy::config_check::ConfigChecker;
 use haptic_kubernetes::{Api, Jitter, SourceSettings, WatchTaskFailed};
+use haptic_model::translation::Translator;
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
     clock::WallClock,
@@ -99,6 +100,7 @@ pub struct ClusterOptions {
     pub plugin_host: Arc<PluginHost>,
     /// Plugin modules embedded in the binary, keyed by the name that manifests use.
     pub builtin_plugins: BTreeMap<String, Bytes>,
+    pub translator: Arc<dyn Translator>,
     pub clock: WallClock,
     pub history: History,
     pub health: Health,
@@ -146,7 +148,8 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
     let modules = create_fetcher(&options.state_dir)?;
     let gate = LoadContext {
         checker: Arc::new(ConfigCheckers::new(options.checkers)),
-        loader: PluginLoader::new(options.plugin_host, options.builtin_plugins, modules.clone()),
+        loader: PluginLoader::new(options.plugin_host, options.builtin_plugins, modules.clone())
+.with_translator(options.translator),
         haproxy: options.haproxy,
         clock: options.clock.clone(),
         fetch_timeout: FETCH_TIMEOUT,

@@ -21,6 +21,7 @@ use haptic_admin::{
 };
 use haptic_explain::RouteTracer;
 use haptic_haproxy::config_check::ConfigChecker;
+use haptic_model::translation::Translator;
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
     clock::WallClock,
@@ -79,6 +80,7 @@ pub struct StandaloneOptions {
     pub plugin_host: Arc<PluginHost>,
     /// The plugin modules embedded in the binary, by the name that manifests use.
     pub builtin_plugins: BTreeMap<String, Bytes>,
+    pub translator: Arc<dyn Translator>,
     pub run: RunMode,
     pub clock: WallClock,
     pub history: History,
@@ -142,7 +144,8 @@ pub async fn run_standalone(
     let modules = create_fetcher(&options.state_dir)?;
     let gate = LoadContext {
         checker: Arc::new(ConfigCheckers::new(options.checkers)),
-        loader: PluginLoader::new(options.plugin_host, options.builtin_plugins, modules.clone()),
+        loader: PluginLoader::new(options.plugin_host, options.builtin_plugins, modules.clone())
+.with_translator(options.translator),
         haproxy: options.haproxy,
         clock: options.clock.clone(),
         fetch_timeout: match options.run {

@@ -31,13 +31,14 @@ use crate::{
     load_gate::LoadContext,
 };
 
-/// A loader with the built-in plugins.
+/// A loader with the built-in plugins and the translator.
 pub static LOADER: LazyLock<PluginLoader> = LazyLock::new(|| {
     let plugins = modules::builtin_plugins();
     let modules = plugins.iter().map(|plugin| (plugin.name.to_owned(), plugin.module.into()));
     let images = plugins.iter().map(|plugin| EmbeddedModule { module: plugin.module, image: plugin.image });
     let host = PluginHost::new(None).unwrap().with_embedded(images.collect());
     PluginLoader::new(Arc::new(host), modules.collect(), passing_gate().loader.modules().clone())
+        .with_translator(Arc::new(haptic_translator::BundledTranslator))
 });
 
 /// Compiles a configuration that has the main template `text`, watches Services and has no plugins.

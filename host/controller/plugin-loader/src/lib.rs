@@ -18,6 +18,7 @@ use haptic_model::{
     Digest, Finding, FindingCode,
     traits::{Contract, FailurePolicy},
 };
+use haptic_model::translation::Translator;
 use haptic_plugin_fetch::{
     Cache, CacheError, DataSlot, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,
 };
@@ -51,6 +52,7 @@ pub struct PluginLoader {
     builtin: Arc<BTreeMap<String, Bytes>>,
     modules: Arc<Modules>,
     trials: Arc<Trials>,
+    translator: Option<Arc<dyn Translator>>,
 }
 
 /// The result of loading a candidate's plugins.
@@ -87,7 +89,13 @@ pub fn create_fetcher(state_dir: &Path) -> Result<Arc<Modules>, FetcherSetupErro
 
 impl PluginLoader {
     pub fn new(host: Arc<PluginHost>, builtin: BTreeMap<String, Bytes>, modules: Arc<Modules>) -> Self {
-        Self { host, builtin: Arc::new(builtin), modules, trials: Arc::default() }
+        Self { host, builtin: Arc::new(builtin), modules, trials: Arc::default(), translator: None }
+    }
+
+    /// Registers the native translator, which every configuration's templates can then call.
+    #[must_use]
+    pub fn with_translator(self, translator: Arc<dyn Translator>) -> Self {
+        Self { translator: Some(translator), ..self }
     }
 
     pub fn modules(&self) -> &Arc<Modules> {
@@ -122,6 +130,12 @@ impl PluginLoader {
         let mut errors = Vec::new();
         let mut checks = CheckCatalog::default();
         for named in &candidate.plugins {
+            if self.is_native(named) {
+                result.warnings.push(native_warning(named));
+                result.states.push(PluginState::from_resource(named));
+                continue;
+            }
+
             let spec = &named.plugin.spec;
             let validators = scopes(candidate, &named.raw.name);
             let (mut state, module) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
@@ -160,7 +174,7 @@ impl PluginLoader {
             }
             result.states.push(state);
         }
-        for named in &candidate.required_plugins {
+        for named in candidate.required_plugins.iter().filter(|named| !self.is_native(named)) {
             // `purePlugins` concerns the operator's plugins. These are as much a part of haptic as its libraries.
             match self.load_one(named, &[], false) {
                 (PluginState { progress: Err(fault), .. }, _) => {
@@ -177,8 +191,17 @@ impl PluginLoader {
             }
         }
         let set = if errors.is_empty() { result.build_set(candidate, uses, checks) } else { Err(errors) };
+        let set = set.map(|set| set.with_translator(self.translator.clone()));
         result.set = set.and_then(|set| self.with_route_filters(set)).map(Arc::new);
         result
+    }
+
+    /// Returns whether the translator does the work of this built-in plugin.
+    fn is_native(&self, named: &NamedPlugin) -> bool {
+        match (&self.translator, &named.plugin.spec.module.builtin) {
+            (Some(translator), Some(module)) => translator.replaces_plugin(&module.name),
+            _ => false,
+        }
     }
 
     /// Refreshes the states of plugins that await a fetch. Returns whether a module or a data file has arrived.
@@ -361,6 +384,11 @@ fn closed_routes_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
 fn trial_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
     let message = format!("plugin `{}`: {}", named.raw.name, fault.message);
     locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
+}
+
+fn native_warning(named: &NamedPlugin) -> Finding {
+    let message = format!("plugin `{}` has no effect, because haptic does its work natively", named.raw.name);
+    locate(named, Finding::warning(FindingCode::ConfigInvalid, message)).hint("remove it from spec.plugins")
 }
 
 fn unused_warning(named: &NamedPlugin) -> Finding {

@@ -6,8 +6,15 @@ use minijinja::{Error, State, Value, value::Kwargs};
 
 use crate::{
     failure::Cause,
+    records::Checkpoint,
     session::{safe, try_with, with},
 };
+
+/// An `on_failure` block whose body is running.
+pub(crate) struct OpenFallback {
+    checkpoint: Checkpoint,
+    first_entry: usize,
+}
 
 /// `{% call on_failure() %}body{% endcall %}`: sets the map entries of the body aside as the unit's fallback, and discards
 /// the body's other output. If the body itself fails, the entries that it has declared so far remain the fallback.
@@ -46,14 +53,29 @@ fn check_position() -> Result<(), Error> {
 
 /// Makes the map entries that `declare` adds the unit's fallback.
 pub(crate) fn set_aside<T>(declare: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
-    check_position()?;
-    let (checkpoint, first) = with(|session| (session.records().checkpoint(), session.records().map_entries.len()))?;
+    let fallback = OpenFallback::open()?;
     let body = declare();
-    with(|session| {
-        let records = session.records();
-        let entries = records.map_entries.split_off(first);
-        records.fallback.extend(entries);
-        records.roll_back(&checkpoint);
-    })?;
+    fallback.close()?;
     body
+}
+
+// === impl OpenFallback ===
+
+impl OpenFallback {
+    pub(crate) fn open() -> Result<Self, Error> {
+        check_position()?;
+        with(|session| {
+            let records = session.records();
+            Self { checkpoint: records.checkpoint(), first_entry: records.map_entries.len() }
+        })
+    }
+
+    pub(crate) fn close(self) -> Result<(), Error> {
+        with(|session| {
+            let records = session.records();
+            let entries = records.map_entries.split_off(self.first_entry);
+            records.fallback.extend(entries);
+            records.roll_back(&self.checkpoint);
+        })
+    }
 }

@@ -5,9 +5,18 @@ use minijinja::{Error, State, Value, value::Kwargs};
 
 use crate::{
     failure::{self, Cause},
-    functions,
+    declare, functions, records,
     session::{self, safe, try_with, with},
 };
+
+/// A part whose body is running.
+pub(crate) struct OpenPart {
+    field: Option<String>,
+    severity: Severity,
+    is_only_for_rejections: bool,
+    records: records::Checkpoint,
+    declared: declare::Checkpoint,
+}
 
 /// `{% call try_part(field="spec.rules[0]") %}body{% endcall %}`: if a value makes the body fail, discards the text and the
 /// records of the body, reports the error and continues. With `only="rejection"`, the body fails alone only if HAProxy or
@@ -23,37 +32,69 @@ pub(crate) fn try_part(state: &mut State, kwargs: Kwargs) -> Result<Value, Error
     };
     kwargs.assert_all_used()?;
     let caller = caller.ok_or_else(|| Cause::usage("write `{% call try_part() %}…{% endcall %}`"))?;
-    let (checkpoint, declared) = try_with(|session| {
-        let frame = session.frame();
-        if frame.backend.is_some() {
-            return Err(Cause::usage("`try_part` may not be used inside a `backend`; put the backend inside the part"));
+
+    let part = OpenPart::open(field, severity, is_only_for_rejections)?;
+    let text = part.close(caller.call(state, &[]))?;
+    Ok(safe(text.map(|text| text.to_string()).unwrap_or_default()))
+}
+
+// === impl OpenPart ===
+
+impl OpenPart {
+    pub(crate) fn open(field: Option<String>, severity: Severity, is_only_for_rejections: bool) -> Result<Self, Error> {
+        try_with(|session| {
+            let frame = session.frame();
+            if frame.backend.is_some() {
+                let message = "`try_part` may not be used inside a `backend`; put the backend inside the part";
+                return Err(Cause::usage(message));
+            }
+
+            frame.open_parts += 1;
+            let records = frame.records.checkpoint();
+            let declared = frame.records.declared.checkpoint();
+            Ok(Self { field, severity, is_only_for_rejections, records, declared })
+        })
+    }
+
+    /// Ends the part with the result of its body. Returns `None` if it has failed alone.
+    pub(crate) fn close<T>(self, body: Result<T, Error>) -> Result<Option<T>, Error> {
+        leave()?;
+        let error = match body {
+            Ok(value) => return Ok(Some(value)),
+            Err(error) if self.confines(&error) => error,
+            Err(error) => return Err(error),
+        };
+
+        with(|session| {
+            let mut finding = Finding { severity: self.severity, ..failure::finding(&session.names, &error, None) };
+            if let Some(field) = &self.field {
+                finding.message = format!("{} is skipped: {}", functions::excerpt(field), finding.message);
+            }
+
+            let frame = session.frame();
+            frame.records.roll_back(&self.records);
+            frame.records.declared.roll_back(&self.declared);
+            frame.failed |= self.severity == Severity::Error && !failure::is_quarantine(&error);
+            session.report(finding);
+            None
+        })
+    }
+
+    fn confines(&self, error: &Error) -> bool {
+        if session::fails_render(error) || failure::is_out_of_fuel(error) {
+            return false;
         }
-        frame.open_parts += 1;
-        Ok((frame.records.checkpoint(), frame.records.declared.checkpoint()))
-    })?;
-    let body = caller.call(state, &[]);
+        !self.is_only_for_rejections || failure::is_quarantine(error)
+    }
+}
+
+/// Ends the innermost part. Alone, this leaves an error of its body to whatever encloses it.
+pub(crate) fn leave() -> Result<(), Error> {
     with(|session| {
         let frame = session.frame();
         frame.open_parts -= 1;
         if frame.open_parts == 0 && !frame.is_unit {
             frame.values.confirm();
         }
-    })?;
-    match body {
-        Ok(text) => Ok(safe(text.to_string())),
-        Err(error) if session::fails_render(&error) || failure::is_out_of_fuel(&error) => Err(error),
-        Err(error) if is_only_for_rejections && !failure::is_quarantine(&error) => Err(error),
-        Err(error) => with(|session| {
-            let mut finding = Finding { severity, ..failure::finding(&session.names, &error, None) };
-            if let Some(field) = field {
-                finding.message = format!("{} is skipped: {}", functions::excerpt(&field), finding.message);
-            }
-            let frame = session.frame();
-            frame.records.roll_back(&checkpoint);
-            frame.records.declared.roll_back(&declared);
-            frame.failed |= severity == Severity::Error && !failure::is_quarantine(&error);
-            session.report(finding);
-            safe("")
-        }),
-    }
+    })
 }

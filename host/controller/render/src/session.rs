@@ -6,6 +6,7 @@ use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 use haptic_model::{
     FileKind, FilePath, Finding, FindingCode, ObjectRef, SharedList,
     traits::{FilterCall, FilterError, FilterSession, PluginFailureKind},
+    translation::Translator,
 };
 use haptic_store::{Read, Snapshot, Stamp};
 use minijinja::{Error, Value};
@@ -36,6 +37,7 @@ pub(crate) struct Session {
     /// The units in the order in which they were emitted. The markers in the text refer to these indexes.
     pub(crate) units: SharedList<Arc<UnitOutput>>,
     filters: Box<dyn FilterSession>,
+    pub(crate) translator: Option<Arc<dyn Translator>>,
     pub(crate) filter_cache: FilterCache,
     /// The frame stack. The bottom frame is for the templates outside of units, and the top one for the running unit.
     pub(crate) frames: Vec<Frame>,
@@ -121,6 +123,7 @@ fn run_once(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<Ses
         names: Arc::clone(&compiled.names),
         units: SharedList::new(),
         filters: compiled.filters.session(),
+        translator: compiled.filters.translator(),
         filter_cache: FilterCache::default(),
         open_snippets: Vec::new(),
         frames: vec![Frame { records, earlier, ..Frame::default() }],

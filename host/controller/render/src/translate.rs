@@ -1,7 +1,8 @@
-//! `translate`, which lets a pure filter read objects and make declarations.
-//! docs/haproxy/writing-a-library.md has the protocol.
+//! `translate`, which lets the native translator or a pure filter read objects and make declarations.
+//! docs/haproxy/writing-a-library.md has the protocol for filters.
 
 mod lookups;
+mod native;
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use crate::{
     failure::Cause,
     fallback,
     filters::{METERED_BYTES_PER_FUEL, json_into},
-    session::{Caching, try_with},
+    session::{Caching, try_with, with},
 };
 
 /// The functions that a filter may call.
@@ -40,7 +41,7 @@ struct Response {
 #[derive(Deserialize)]
 struct Call(String, Value, BTreeMap<String, Value>);
 
-/// `translate(filter, input)`: calls the filter until it has all its lookups, makes its calls, and returns its value.
+/// `translate(filter, input)`: runs a function of the translator, or a filter, and returns its value.
 pub(crate) fn translate(state: &mut State, filter: &str, input: &Value) -> Result<Value, Error> {
     let mut json = Vec::with_capacity(1024);
     write_json(input, &mut json, 0)?;
@@ -48,6 +49,14 @@ pub(crate) fn translate(state: &mut State, filter: &str, input: &Value) -> Resul
 }
 
 fn run(state: &mut State, filter: &str, input: &[u8], nesting: usize) -> Result<Value, Error> {
+    match with(|session| session.translator.clone())? {
+        Some(translator) if translator.has_function(filter) => native::run(&*translator, state, filter, input),
+        _ => run_filter(state, filter, input, nesting),
+    }
+}
+
+/// Calls a filter until it has all its lookups, makes its calls, and returns its value.
+fn run_filter(state: &mut State, filter: &str, input: &[u8], nesting: usize) -> Result<Value, Error> {
     // An outermost input describes one object, whereas many objects make the same nested request.
     let caching = if nesting == 0 { Caching::Skip } else { Caching::Use };
     let mut found = Vec::new();
@@ -81,26 +90,7 @@ fn run(state: &mut State, filter: &str, input: &[u8], nesting: usize) -> Result<
 }
 
 fn make_calls(state: &mut State, calls: Vec<Call>) -> Result<(), Error> {
-    for Call(name, first, mut keywords) in calls {
-        let function = FUNCTIONS.contains(&name.as_str()).then(|| state.lookup(&name)).flatten();
-        let function = function.ok_or_else(|| Cause::usage(format!("a translation cannot call `{name}`")))?;
-        let mut arguments = match name.as_str() {
-            "on_failure" if first.is_none() => Vec::new(),
-            "on_failure" => {
-                let body = first.try_iter()?.map(|call| Call::from_call(&call)).collect::<Result<_, _>>()?;
-                fallback::set_aside(|| make_calls(state, body))?;
-                continue;
-            }
-            "status" => vec![state.lookup("item").unwrap_or_default(), first],
-            "crt_list_entry" => vec![first, keywords.remove("certificate").unwrap_or_default()],
-            _ => vec![first],
-        };
-        if !keywords.is_empty() {
-            arguments.push(Kwargs::from_iter(keywords).into());
-        }
-        function.call(state, &arguments)?;
-    }
-    Ok(())
+    calls.into_iter().try_for_each(|call| call.make(state))
 }
 
 /// Appends a value as JSON. Most of an input consists of stored objects, which have a faster writer.
@@ -138,6 +128,27 @@ fn write_json(value: &Value, text: &mut Vec<u8>, depth: usize) -> Result<(), Err
 }
 
 impl Call {
+    fn make(self, state: &mut State) -> Result<(), Error> {
+        let Self(name, first, mut keywords) = self;
+        let function = FUNCTIONS.contains(&name.as_str()).then(|| state.lookup(&name)).flatten();
+        let function = function.ok_or_else(|| Cause::usage(format!("a translation cannot call `{name}`")))?;
+
+        let mut arguments = match name.as_str() {
+            "on_failure" if first.is_none() => Vec::new(),
+            "on_failure" => {
+                let body = first.try_iter()?.map(|call| Call::from_call(&call)).collect::<Result<_, _>>()?;
+                return fallback::set_aside(|| make_calls(state, body));
+            }
+            "status" => vec![state.lookup("item").unwrap_or_default(), first],
+            "crt_list_entry" => vec![first, keywords.remove("certificate").unwrap_or_default()],
+            _ => vec![first],
+        };
+        if !keywords.is_empty() {
+            arguments.push(Kwargs::from_iter(keywords).into());
+        }
+        function.call(state, &arguments).map(drop)
+    }
+
     fn from_call(call: &Value) -> Result<Self, Error> {
         let keywords = call.get_item_by_index(2)?;
         let pairs = keywords.try_iter()?.map(|name| Ok((name.to_string(), keywords.get_item(&name)?)));

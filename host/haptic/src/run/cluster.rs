@@ -154,6 +154,7 @@ impl ClusterArgs {
             agent_port: self.agent_port,
             certificates,
             plugin_host: Arc::new(host),
+            translator: builtin::translator(),
             builtin_plugins: builtin::modules()
                 .into_iter()
                 .map(|(name, bytes)| (name, Bytes::from_static(bytes)))

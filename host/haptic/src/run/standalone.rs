@@ -177,6 +177,7 @@ impl StandaloneArgs {
             haproxy: binary.minor,
             agent_socket: agent_socket.to_owned(),
             plugin_host: Arc::new(host),
+            translator: builtin::translator(),
             builtin_plugins: builtin::modules()
                 .into_iter()
                 .map(|(name, bytes)| (name, Bytes::from_static(bytes)))

@@ -10,6 +10,7 @@ pub mod profile;
 pub mod servers;
 pub mod syntax;
 pub mod traits;
+pub mod translation;
 
 mod content;
 mod declared;

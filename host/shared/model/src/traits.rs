@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::{File, FileSet, RequestModules};
+use crate::{File, FileSet, RequestModules, translation::Translator};
 
 /// The filters of all configured plugins. Calls block, so run them on a blocking thread.
 pub trait TemplateFilters: Send + Sync {
@@ -17,6 +17,11 @@ pub trait TemplateFilters: Send + Sync {
 
     /// Returns the request checks that templates may declare, which include those of the same plugins.
     fn request_checks(&self) -> Option<Arc<dyn RequestChecks>> {
+        None
+    }
+
+    /// Returns the native functions that `translate` runs beside these filters.
+    fn translator(&self) -> Option<Arc<dyn Translator>> {
         None
     }
 }

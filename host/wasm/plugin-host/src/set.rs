@@ -14,6 +14,7 @@ use haptic_model::{
         Enforcement, FailurePolicy, FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters,
         PluginReport, RequestChecks, RouteListOptions, TemplateFilters,
     },
+    translation::Translator,
 };
 use thiserror::Error;
 
@@ -63,6 +64,7 @@ pub struct PluginSet {
     filters: Arc<FilterIndex>,
     request_checks: Option<Arc<dyn RequestChecks>>,
     route_filters: Option<Arc<dyn TemplateFilters>>,
+    translator: Option<Arc<dyn Translator>>,
 }
 
 #[derive(Debug, Error)]
@@ -141,7 +143,7 @@ impl PluginSet {
             blocking_mode: Enforcement::Enforce,
             filters: Arc::new(filters),
             request_checks: None,
-            route_filters: None,
+            route_filters: None, translator: None,
         })
     }
 
@@ -149,6 +151,11 @@ impl PluginSet {
     #[must_use]
     pub fn with_request_checks(self, checks: Arc<dyn RequestChecks>) -> Self {
         Self { request_checks: Some(checks), ..self }
+    }
+
+    #[must_use]
+    pub fn with_translator(self, translator: Option<Arc<dyn Translator>>) -> Self {
+        Self { translator, ..self }
     }
 
     /// Returns whether a validator receives the route list.
@@ -184,6 +191,10 @@ impl TemplateFilters for PluginSet {
 
     fn request_checks(&self) -> Option<Arc<dyn RequestChecks>> {
         self.request_checks.clone()
+    }
+
+    fn translator(&self) -> Option<Arc<dyn Translator>> {
+        self.translator.clone()
     }
 }
 

@@ -15,7 +15,7 @@ const FUEL: u64 = 50;
 
 /// A kind of lookup, the name of a resource or collection, a key, and the path of the wanted field.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Query(String, String, Vec<Value>, Vec<Value>);
+pub(super) struct Query(pub(super) String, pub(super) String, pub(super) Vec<Value>, pub(super) Vec<Value>);
 
 impl Query {
     pub(super) fn perform(&self, state: &mut State, nesting: usize) -> Result<Value, Error> {
