@@ -99,7 +99,7 @@
         The password hashes of a namespace cost too much in total, so some users cannot log in. Or `proxy-buffer-size` is larger than the
         limit for headers, or an [address list](../routing/access-control.md#address-lists) has too many networks.
       fix: >-
-        Use [cheaper hashes](../routing/annotations.md#passwords) or external authentication. For headers, raise the setting `max_header_bytes`.
+        Use [cheaper hashes](../routing/authentication.md#passwords) or external authentication. For headers, raise the setting `max_header_bytes`.
         For a list, merge or remove networks.
     ReferenceNotPermitted:
       cause: An annotation or a RoutePolicy refers to an object in another namespace.

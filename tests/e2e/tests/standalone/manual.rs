@@ -167,7 +167,7 @@ fn every_pointer_to_the_manual_resolves() -> Result<()> {
         pointers.extend(commands.chain(paths).map(|topic| (topic, file.clone())));
     }
     assert!(pointers.contains_key("docs/operations/runbooks.md#hapticnoleader"), "{pointers:?}");
-    assert!(pointers.contains_key("annotations#passwords"), "{pointers:?}");
+    assert!(pointers.contains_key("authentication#passwords"), "{pointers:?}");
     for page in pages()?.into_iter().chain(["README.md".to_owned()]) {
         let text = read(&root().join(&page))?;
         pointers.extend(command.captures_iter(&text).map(|found| (found[1].to_owned(), page.clone().into())));

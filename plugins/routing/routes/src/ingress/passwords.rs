@@ -60,7 +60,7 @@ pub(super) fn declare(
         0 => format!("no users{}", if format == UserFormat::Map { "" } else { " under the key auth" }),
         _ => format!("users that cannot log in, because their hash is unknown or over a limit: {skipped}"),
     };
-    let hint = "create the hashes with htpasswd; `haptic docs annotations#passwords` lists the formats and limits";
+    let hint = "create the hashes with htpasswd; `haptic docs authentication#passwords` lists the formats and limits";
     translation.warn(&Finding::warning(Reason::UnresolvedReference, format!("Secret {secret} has {problem}"), hint));
     has_users
 }
