@@ -96,7 +96,7 @@
       type: counter
       labels: [verdict]
       help: Render gate checks, by verdict.
-      note: The verdicts of `haproxy -c` are `passed`, `refused`, `unknown` and `unfinished`. A [scoped check](../operations/recovery.md#the-render-gate-with-a-large-configuration) counts only if it rejects the render.
+      note: The verdicts of `haproxy -c` are `passed`, `refused`, `unknown` and `unfinished`. A [scoped check](../operations/validation.md#scoped-check) counts only if it rejects the render.
     - name: haptic_haproxy_check_duration_seconds
       type: histogram
       help: Duration of a render gate check across all HAProxy versions in the fleet.
