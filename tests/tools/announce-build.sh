@@ -6,29 +6,32 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 target=${CARGO_TARGET_DIR:?set CARGO_TARGET_DIR, or run this through make}
 
-say() { printf 'note: on two cores, %s\n' "$*" >&2; }
+# Prints the row with this name from the table of build times.
+say() {
+  awk -F ' *[|] *' -v build="$1" '$2 == build { print "note: " tolower($2 " takes " $4) " minutes on two cores" }' CONTRIBUTING.md >&2
+}
 is_built() { [ -x "$target/$1/haptic" ]; }
 is_outdated() { [ -n "$(find Cargo.lock host -name tests -prune -o -type f -newer "$target/$1/haptic" -print -quit)" ]; }
 
 case ${1:-} in
   release)
-    is_built release || say "the first release build takes about 30 minutes; later ones compile only what changed"
+    is_built release || say "The first \`release\` build"
     ;;
   dist)
     if ! is_built dist; then
-      say "the first dist build takes about 50 minutes"
+      say "The first \`dist\` build"
     elif is_outdated dist; then
-      say "a dist build takes up to about 25 minutes"
+      say "A later \`dist\` build"
     fi
     ;;
   debug)
-    is_built debug || say "the first build takes about 25 minutes; later ones compile only what changed"
+    is_built debug || say "The first \`dev\` build"
     ;;
   test)
     if ! is_built debug; then
-      say "the first build of the binary and the tests takes about 35 minutes"
+      say "The first build of the binary and the tests"
     elif ! compgen -G "$target/debug/deps/standalone-*[0-9a-f][0-9a-f]" >/dev/null; then
-      say "the first build of the tests takes about 10 minutes"
+      say "The first build of the tests"
     fi
     ;;
   *)
