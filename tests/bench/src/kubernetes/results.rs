@@ -46,13 +46,13 @@ impl Results {
     }
 
     /// The previous release is only in the ratios.
-    fn tables(&self) -> [Table; 3] {
+    fn tables(&self) -> [Table; 4] {
         let headings = ["Routes", "New route", "Endpoint change", "Certificate renewal"];
         let mut changes = Table::new("changes", &headings);
         let mut sizing =
             Table::new("sizing", &["Routes", "Controller", "HAProxy master and worker", "Agent", "Cold start"]);
-        let mut writes =
-            Table::new("writes", &["Routes", "Creating all", "Writing one more", "Controller CPU per change"]);
+        let mut writes = Table::new("writes", &["Routes", "Creating all", "Writing one more"]);
+        let mut cpu = Table::new("cpu", &["Routes", "Controller CPU per change"]);
         for (scenario, measurement) in self.changes.iter().filter(|(scenario, _)| scenario.product != Product::Baseline)
         {
             let cell =
@@ -64,14 +64,14 @@ impl Results {
                 sizing.push(&scenario.label(), memory.into_iter().chain([Some(seconds(measurement.cold_start))]));
                 let creation = self.creations.iter().find(|(created, _)| created.label() == scenario.label());
                 let write = cell(ChangeKind::NewRoute, |times| times.write.median());
-                let cpu = measurement.cpu.and_then(milliseconds);
-                writes.push(&scenario.label(), [creation.map(|(_, time)| seconds(*time)), write, cpu]);
+                writes.push(&scenario.label(), [creation.map(|(_, time)| seconds(*time)), write]);
+                cpu.push(&scenario.label(), [measurement.cpu.and_then(milliseconds)]);
             }
         }
         for (scenario, time) in self.creations.iter().filter(|(scenario, _)| !scenario.webhook) {
-            writes.push(&scenario.label(), [Some(seconds(*time)), None, None]);
+            writes.push(&scenario.label(), [Some(seconds(*time)), None]);
         }
-        [changes, writes, sizing]
+        [changes, writes, cpu, sizing]
     }
 
     fn print_ratios(&self) {
