@@ -26,7 +26,7 @@
       fix: Wait, at most for the source's `timeout`.
     InvalidManifest:
       cause: >-
-        A [manifest file](../operations/manifests.md#broken-files) cannot be read, is not a Kubernetes object, or has a wrong `apiVersion` or field.
+        A [manifest file](../operations/standalone.md#broken-files) cannot be read, is not a Kubernetes object, or has a wrong `apiVersion` or field.
         As a warning, it also reports a file that has no effect, such as a Kustomize file.
       fix: Correct the file at the reported line, or move it out of the directory.
     InvalidValue:
@@ -271,7 +271,7 @@
         the routes could be open to everybody.
       fix: Replace it with a [RoutePolicy](../routing/route-policies.md), and remove it.
     IgnoredClass:
-      cause: haptic [ignores an Ingress](../operations/manifests.md#ingresses-of-another-class), because its class is not one of haptic's.
+      cause: haptic [ignores an Ingress](../operations/standalone.md#ingresses-of-another-class), because its class is not one of haptic's.
       fix: Set `spec.ingressClassName` to a class of haptic, unless another controller is meant to serve the Ingress.
     PathNotOpened:
       cause: A path on the command line does not exist or is not readable. The exit code is 2.

@@ -46,7 +46,7 @@ pub(crate) fn generate(inputs: &Inputs) -> Result<String> {
         body += &section(command, &output, &mut printed);
     }
     body += &format!("\n## Exit codes\n{}", exit_codes(top)?);
-    body += "\n[Offline commands](../operations/manifests.md#exit-codes-and-reports) has the details for `validate`, `render` and \
+    body += "\n[Offline commands](../operations/standalone.md#exit-codes-and-reports) has the details for `validate`, `render` and \
              `diff`.\nAs PID 1, the [agent](../operations/components.md#container-requirements) exits with 128 plus the signal number \
              if signals keep killing it.\n";
     let variables = variables(&inputs.root)?.into_iter();

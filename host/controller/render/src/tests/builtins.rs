@@ -59,7 +59,7 @@ fn filters_return_known_values() {
     }
 }
 
-/// Covers the equivalents that `docs/migration/migrating.md` builds from MiniJinja's own filters.
+/// Covers the equivalents that `docs/migration/migrating-from-go-haptic.md` builds from MiniJinja's own filters.
 #[test]
 fn documented_equivalents_of_go_functions_work() {
     for (expression, expected) in [
