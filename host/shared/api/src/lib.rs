@@ -30,6 +30,7 @@ mod status;
 mod templates;
 mod units;
 mod validation_test;
+mod validator;
 
 pub use conditions::{ConfigConditionType, ConfigReason, OutputConditionType, OutputReason};
 pub use config::{
@@ -38,7 +39,7 @@ pub use config::{
     RouteListVersion, SecretRef, ServiceRef, Templating, UnitFailure, Validator, ValidatorMode,
 };
 pub use crds::{crds, manifest, manifests};
-pub use decode::{FieldError, Kind, ManifestSource, decode, nearest, validate};
+pub use decode::{FieldError, Kind, ManifestSource, decode, validate};
 pub use http_source::HttpSource;
 pub use library::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, HAProxyTemplateLibraryStatus, Requirements};
 pub use ownership::{OwnEntries, OwnedResource, OwnedScope, StatusOwnership};
@@ -58,6 +59,7 @@ pub use status::{Condition, ConditionStatus, condition};
 pub use templates::{FileTemplate, LenientAdmission, MapTemplate, StorePolicy, TemplateText, WatchedResource};
 pub use units::{Bytes, Duration, InvalidBytes, InvalidDuration};
 pub use validation_test::{Assertion, AssertionType, HttpResource, ValidationTest};
+pub use validator::nearest;
 
 /// The API group of all haptic kinds.
 pub const GROUP: &str = "haptic.rs";

@@ -6,7 +6,8 @@ use regex::Regex;
 use serde_json::{Map, Value};
 
 use crate::{
-    decode::{FieldError, display_path, nearest, validate},
+    decode::{FieldError, validate},
+    validator::{display_path, nearest},
     yaml::Step,
 };
 

@@ -126,8 +126,8 @@ impl Reader<'_> {
             last.message.push_str(&format!(" (and {omitted} more problems in this object)"));
         }
         for Violation { severity, path, message, hint } in violations {
-            let finding = Finding { severity, ..Finding::error(FindingCode::InvalidManifest, message) };
-            self.report(finding.about(Some(object.reference())).hint(hint), document.position(&path));
+            let finding = Finding { severity, hint, ..Finding::error(FindingCode::InvalidManifest, message) };
+            self.report(finding.about(Some(object.reference())), document.position(&path));
         }
     }
 

@@ -2,12 +2,12 @@
 
 use serde_json::{Map, Value};
 
-use super::schemas::Type;
+use crate::validator::{Type, strings};
 
 /// Returns the allowed values of an enum field, or of the items of a list field. Empty if the field is not an enum.
 ///
 /// Enums that Kubernetes still extends, such as `trafficDistribution`, are not listed.
-pub(super) fn allowed_values(type_name: &str, field: &str) -> &'static [&'static str] {
+pub(crate) fn allowed_values(type_name: &str, field: &str) -> &'static [&'static str] {
     match (type_name, field) {
         ("HTTPIngressPath", "pathType") => &["Exact", "Prefix", "ImplementationSpecific"],
         ("IngressClassParametersReference", "scope") => &["Cluster", "Namespace"],
@@ -30,8 +30,8 @@ pub(super) fn allowed_values(type_name: &str, field: &str) -> &'static [&'static
 }
 
 /// Returns the fields that the API server requires. It accepts some that the schema requires, and the reverse.
-pub(super) fn required_fields(of: Type) -> impl Iterator<Item = &'static str> {
-    let declared = of.schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
+pub(super) fn required_fields(of: Type<'_>) -> impl Iterator<Item = &str> {
+    let declared = strings(&of.schema["required"]);
     let enforced = declared.filter(move |field| {
         !matches!(
             (of.name, *field),

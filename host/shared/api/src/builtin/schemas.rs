@@ -10,21 +10,15 @@ use k8s_openapi::{
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value};
 
+use crate::validator::Type;
+
 /// The Kubernetes version of the schemas, selected by a feature of `k8s-openapi`.
 pub(super) const VERSION: &str = k8s_openapi::k8s_if_1_33!("1.33");
 
 /// The schema of one kind and the definitions that it refers to.
-pub(super) struct Schemas {
+pub(crate) struct Schemas {
     root: Value,
     definitions: Map<String, Value>,
-}
-
-/// A schema with its reference resolved.
-#[derive(Clone, Copy)]
-pub(super) struct Type {
-    /// The last part of the definition's name, such as `IngressRule`; empty for an inline schema.
-    pub(super) name: &'static str,
-    pub(super) schema: &'static Value,
 }
 
 struct Kind {
@@ -99,25 +93,13 @@ impl Schemas {
         Self { root, definitions: generator.take_definitions(false) }
     }
 
-    pub(super) fn root(&'static self) -> Type {
+    pub(super) fn root(&self) -> Type<'_> {
         self.resolve(&self.root)
     }
 
-    pub(super) fn resolve(&'static self, schema: &'static Value) -> Type {
-        let Some(reference) = schema["$ref"].as_str() else { return Type { name: "", schema } };
+    pub(crate) fn resolve<'a>(&'a self, schema: &'a Value) -> Type<'a> {
+        let Some(reference) = schema["$ref"].as_str() else { return Type::inline(schema) };
         let last = |separator| reference.rsplit(separator).next().unwrap_or(reference);
-        Type { name: last('.'), schema: self.definitions.get(last('/')).unwrap_or(schema) }
-    }
-}
-
-// === impl Type ===
-
-impl Type {
-    pub(super) fn field_names(self) -> impl Iterator<Item = &'static str> {
-        self.schema["properties"].as_object().into_iter().flat_map(Map::keys).map(String::as_str)
-    }
-
-    pub(super) fn has_field(self, name: &str) -> bool {
-        self.schema["properties"].get(name).is_some()
+        Type { name: last('.'), schema: self.definitions.get(last('/')).unwrap_or(schema), allowed: &[] }
     }
 }

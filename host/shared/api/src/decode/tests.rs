@@ -1,10 +1,9 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use haptic_model::Severity;
-use serde_json::json;
 
 use super::*;
-use crate::{AssertionType, Bytes, HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, StorePolicy};
+use crate::{AssertionType, Bytes, HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, StorePolicy, rules};
 
 fn source(text: &str) -> (Value, ManifestSource) {
     let document = yaml::read(text).unwrap().remove(0);
