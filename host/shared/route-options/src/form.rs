@@ -61,6 +61,30 @@ forms! {
     Service = "service",
 }
 
+impl Form {
+    /// Returns whether a field of a RoutePolicy with this form is a list.
+    pub const fn is_list(self) -> bool {
+        matches!(
+            self,
+            Self::Names
+                | Self::Networks
+                | Self::Statuses
+                | Self::Hosts
+                | Self::Origins
+                | Self::Replacements
+                | Self::Headers
+                | Self::Rates
+                | Self::Conditions
+                | Self::Texts
+                | Self::Scopes
+                | Self::Algorithms
+                | Self::Claims
+                | Self::ClaimHeaders
+                | Self::Plugins
+        )
+    }
+}
+
 /// The form of a key in any table.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]

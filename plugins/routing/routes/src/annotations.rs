@@ -15,6 +15,7 @@ mod haproxy_ingress;
 mod haproxytech;
 mod ingress_nginx;
 pub(crate) mod labels;
+mod list_source;
 mod nginx_snippets;
 mod pending;
 pub(crate) mod precedence;
@@ -65,7 +66,7 @@ pub(crate) struct AnnotationInput {
 pub(crate) enum Origin {
     Ingress,
     Defaults,
-    /// The fields of a RoutePolicy, as native annotations.
+    /// The fields of a RoutePolicy, under the keys of the native table.
     Policy,
     /// An Ingress whose annotations are overridden by these keys of a Service.
     Service {

@@ -1,9 +1,9 @@
 //! RoutePolicies. Each is read and resolved once, in its own namespace, and routes then combine the results.
 //!
 //! 1. `_route-policy` renders one unit per policy, before the annotations are read. It emits the policy's targets
-//!    without a filter, so that a policy that cannot be read still closes them. A filter then converts the fields to
-//!    native annotations, parses them with the same table, and resolves their references.
-//! 2. An Ingress lays those annotations over its own. For a rule of Gateway API, the plugin `gateway-api` passes the
+//!    without a filter, so that a policy that cannot be read still closes them. A filter then reads the fields with
+//!    the table of the native annotations, and resolves their references.
+//! 2. An Ingress lays those fields over its annotations. For a rule of Gateway API, the plugin `gateway-api` passes the
 //!    names of the policies to `haptic_policy_target`, which merges them and returns the target and the backend's
 //!    variant.
 //! 3. `_route-policy-status` reports to the objects that have used the policy.
@@ -62,7 +62,7 @@ pub(crate) struct PolicyInput {
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct ParsedPolicy {
-    /// The valid fields, as annotations and as options.
+    /// The values of the valid fields, by the keys of the annotations that they replace on an Ingress.
     annotations: OptionMap,
     options: Options,
     resolved: ResolvedReferences,

@@ -161,7 +161,7 @@ impl PolicyField {
             Form::Statuses => self.list(integer(400, 599), Some(200)),
             Form::Conditions => self.list(matching(&any_case(CONDITIONS.split(' '))), Some(32)),
             Form::Headers => self.list(header(), Some(100)),
-            Form::Texts => self.list(matching(r"[^\x00-\x1f\x7f,]{1,256}"), Some(32)),
+            Form::Texts => self.list(matching(r"[^\x00-\x1f\x7f]{1,256}"), Some(32)),
             Form::Claims => self.list(
                 json!({ "type": "string", "pattern": matching(r"[^\x00-\x1f\x7f]+")["pattern"], "maxLength": 8192 }),
                 Some(32),

@@ -2,13 +2,14 @@
 
 use route_model::{regex, text::is_line};
 
+use super::list_source::ListSource;
 use crate::options::{ClaimValues, RequiredClaim};
 
 const MAX_ITEMS: usize = 32;
 
-/// Parses items that are separated by commas or lines, or a JSON list of items.
-pub(super) fn parse(text: &str) -> Option<Vec<RequiredClaim>> {
-    let items = serde_json::from_str(text).unwrap_or_else(|_| split(text));
+/// Parses the items. A text separates them by commas or lines, or is a JSON list.
+pub(super) fn parse(list: ListSource<'_>) -> Option<Vec<RequiredClaim>> {
+    let items = list.strings(|text| serde_json::from_str(text).unwrap_or_else(|_| split(text)))?;
     let required: Option<Vec<_>> = items.iter().map(|item| requirement(item.trim())).collect();
     Some(required.filter(|all| (1..=MAX_ITEMS).contains(&all.len()))?.into_iter().flat_map(split_scopes).collect())
 }
@@ -62,7 +63,7 @@ fn value(text: &str) -> Option<String> {
 mod tests {
     use serde_json::json;
 
-    use super::parse;
+    use super::{ListSource, parse};
 
     #[test]
     fn commas_separate_items_except_in_values() {
@@ -79,12 +80,12 @@ mod tests {
             ),
             (r#"["g=Sales, EMEA", "h in (x)"]"#, json!([["g", "Sales, EMEA"], ["h", ["x"]]])),
         ] {
-            assert_eq!(json!(parse(text)), expected, "{text}");
+            assert_eq!(json!(parse(ListSource::Text(text))), expected, "{text}");
         }
         for text in
             ["", "a=", r#"a="""#, r#"a="x"#, "g in ()", "g in (x", "g in (x) y", "a b", "[]", "=x", r#"scope=" ""#]
         {
-            assert_eq!(json!(parse(text)), json!(null), "{text}");
+            assert_eq!(json!(parse(ListSource::Text(text))), json!(null), "{text}");
         }
     }
 }

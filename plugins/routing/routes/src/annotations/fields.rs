@@ -1,10 +1,11 @@
-//! Converts the typed fields of a RoutePolicy to the equivalent native annotations.
+//! Finds the key of the native table for each field of a RoutePolicy, and checks the field's type. The value stays as
+//! it is, and the form of the key validates it.
 
-use route_options::{Form, Key, field_name, key_name};
+use route_options::{Form, Key, OptionName, field_name, key_name};
 use serde_json::Value;
-use translation::{Finding, Query, Result, Translation, parse};
+use translation::{Finding, Query, Result, Translation, to_text};
 
-use super::table::Table;
+use super::{forms::words, table::Table};
 use crate::options::OptionMap;
 
 pub(crate) const PREFIX: &str = "haptic.rs/";
@@ -12,6 +13,7 @@ pub(super) const FIX_FIELD: &str = "fix or remove the field; `kubectl explain ro
 
 #[derive(Default)]
 pub(crate) struct ConvertedFields {
+    /// The values of the fields, by the keys of their annotations.
     pub(crate) annotations: OptionMap,
     /// The native table, with the rows of the annotations.
     pub(crate) tables: Vec<Table>,
@@ -22,6 +24,22 @@ pub(crate) struct ConvertedFields {
 /// Returns the path of the field for an option, such as `spec.allowList`.
 pub(crate) fn option_path(option: &str) -> String {
     format!("spec.{}", field_name(option.trim_start_matches(PREFIX)))
+}
+
+/// Returns the key of an option's native annotation, such as `haptic.rs/allow-list`.
+pub(crate) fn annotation_key(option: OptionName) -> String {
+    [PREFIX, option.key_name()].concat()
+}
+
+/// Returns whether an annotation has the same value as a field.
+pub(crate) fn is_same(annotation: &Value, field: &Value) -> bool {
+    let text = to_text(annotation);
+    text == to_text(field) || Value::from(words(&text)) == *field
+}
+
+/// Returns one list with the words of an annotation and the items of a field.
+pub(crate) fn concatenate(annotation: &Value, items: &[Value]) -> Value {
+    words(&to_text(annotation)).into_iter().map(Value::from).chain(items.iter().cloned()).collect()
 }
 
 /// Reports and skips each field that the API server would have rejected.
@@ -46,8 +64,8 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
             converted.is_closed = true;
             continue;
         };
-        match value_to_text(key, value) {
-            Ok(text) => converted.annotations.extend([(format!("{PREFIX}{name}"), text.into())]),
+        match check_type(key, value) {
+            Ok(()) => converted.annotations.extend([(format!("{PREFIX}{name}"), value.clone())]),
             // An empty restriction is more likely a failed substitution than a wish for none.
             Err(_) if value.is_null() && !key.access => {}
             Err(expected) => {
@@ -59,8 +77,8 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
     Ok(converted)
 }
 
-/// Returns the annotation's text, or the type that the field must have.
-fn value_to_text(key: &Key, value: &Value) -> std::result::Result<String, &'static str> {
+/// Fails with the type that the field must have.
+fn check_type(key: &Key, value: &Value) -> std::result::Result<(), &'static str> {
     let are_all =
         |test: fn(&str) -> bool| key.values.as_ref().is_some_and(|values| values.keys().all(|text| test(text)));
     let form = match key.form.native() {
@@ -68,68 +86,13 @@ fn value_to_text(key: &Key, value: &Value) -> std::result::Result<String, &'stat
         _ if are_all(|text| text.parse::<u64>().is_ok()) => Form::Integer,
         form => form.unwrap_or(Form::Text),
     };
-    match form {
-        Form::Boolean => value.as_bool().map(|flag| flag.to_string()).ok_or("true or false"),
-        Form::Integer => value.as_i64().map(|number| number.to_string()).ok_or("an integer"),
-        Form::Size if value.is_i64() => Ok(value.to_string()),
-        Form::Statuses => {
-            joined(value, ",", |status| status.as_i64().map(|code| code.to_string())).ok_or("a list of integers")
-        }
-        Form::Names
-        | Form::Networks
-        | Form::Hosts
-        | Form::Origins
-        | Form::Conditions
-        | Form::Rates
-        | Form::Texts
-        | Form::Scopes
-        | Form::Algorithms => {
-            // An item of a list is one value, whatever spaces it has.
-            let quoted = |text: &str| {
-                if form == Form::Texts && text.trim().contains(' ') {
-                    format!("\"{}\"", text.trim())
-                } else {
-                    text.to_owned()
-                }
-            };
-            let item = |item: &Value| item.as_str().filter(|text| !text.trim().is_empty()).map(quoted);
-            joined(value, ",", item).ok_or("a list of strings with one value each")
-        }
-        Form::Claims => parse::<Vec<String>>(value).map(|_| value.to_string()).map_err(|_| "a list of strings"),
-        Form::Headers => joined(value, "\n", |header| pair(header, ["name", "value"], ":"))
-            .ok_or("a list of objects with a name and a value of one line"),
-        Form::ClaimHeaders => joined(value, "\n", |header| pair(header, ["name", "claim"], ":"))
-            .ok_or("a list of objects with a name and a claim"),
-        Form::Plugins => value.is_array().then(|| value.to_string()).ok_or("a list of objects with a name"),
-        Form::Replacements => joined(value, "\n", |item| pair(item, ["pattern", "replacement"], " "))
-            .ok_or("a list of objects with a pattern and a replacement, both without spaces"),
-        Form::Size
-        | Form::Duration
-        | Form::Name
-        | Form::Text
-        | Form::Lines
-        | Form::Body
-        | Form::Template
-        | Form::Url
-        | Form::Location
-        | Form::Regex
-        | Form::IdentityHeader
-        | Form::Secret
-        | Form::ConfigMap
-        | Form::Service => value.as_str().map(str::to_owned).ok_or("a string"),
-    }
-}
 
-/// Returns `None` if an item is invalid, or would be read as several.
-fn joined(list: &Value, separator: &str, item_to_text: impl Fn(&Value) -> Option<String>) -> Option<String> {
-    let texts = list.as_array()?.iter().map(|item| item_to_text(item).filter(|text| !text.contains(separator)));
-    Some(texts.collect::<Option<Vec<_>>>()?.join(separator))
-}
-
-/// Trims both texts, because a block scalar of YAML ends with a line break.
-fn pair(item: &Value, fields: [&str; 2], separator: &str) -> Option<String> {
-    let [first, second] = fields.map(|field| parse::<String>(&item[field]).ok().map(|text| text.trim().to_owned()));
-    let first =
-        first.filter(|text| !text.contains(separator) && item.as_object().is_some_and(|fields| fields.len() == 2))?;
-    Some([first, second?].join(separator))
+    let (has_type, expected) = match form {
+        Form::Boolean => (value.is_boolean(), "true or false"),
+        Form::Integer => (value.is_i64(), "an integer"),
+        Form::Size => (value.is_i64() || value.is_string(), "an integer or a string"),
+        _ if form.is_list() => (value.is_array(), "a list"),
+        _ => (value.is_string(), "a string"),
+    };
+    if has_type { Ok(()) } else { Err(expected) }
 }

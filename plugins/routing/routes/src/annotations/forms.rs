@@ -1,4 +1,4 @@
-//! The forms of annotation values. Each parser returns `None` for an invalid text.
+//! The forms of annotation values. Each parser returns `None` for an invalid value.
 
 use route_model::{
     Header, MAX_NETWORKS, Replacement, pattern, regex,
@@ -6,10 +6,13 @@ use route_model::{
 };
 use route_options::{Form, FormName};
 use serde_json::{Value, json};
-use translation::{distinct, pair};
+use translation::distinct;
 use values::Multiples;
 
-use super::{AnnotationInput, check_forms, claims, haproxy_forms as haproxy, ingress_nginx};
+use super::{
+    AnnotationInput, check_forms, claims, haproxy_forms as haproxy, ingress_nginx, list_source::ListSource,
+    table::Annotation,
+};
 use crate::options::Rate;
 
 /// HAProxy's limit for a period is lower, but a shared limit may be this long.
@@ -22,16 +25,18 @@ const VARIABLES: &str = "host best_host best_http_host server_name server_port s
     ingress_name service_name service_port ssl_protocol ssl_cipher ssl_client_verify ssl_client_s_dn ssl_client_i_dn \
     ssl_client_s_dn_cn ssl_client_serial ssl_client_fingerprint ssl_client_escaped_cert ssl_client_der";
 
-/// Returns the value, or null if the text is invalid.
-pub(super) fn parse(form: &FormName, untrimmed: &str, input: &AnnotationInput) -> Result<Value, String> {
+/// Returns the option's value, or null if the annotation is invalid.
+pub(super) fn parse(form: &FormName, annotation: &Annotation<'_>, input: &AnnotationInput) -> Result<Value, String> {
     match form.native() {
-        Some(form) => Ok(parse_native(form, untrimmed, input)),
-        None => parse_foreign(form.as_str(), untrimmed, input),
+        Some(form) => Ok(parse_native(form, annotation, input)),
+        None => parse_foreign(form.as_str(), &annotation.text, input),
     }
 }
 
-fn parse_native(form: Form, untrimmed: &str, input: &AnnotationInput) -> Value {
+fn parse_native(form: Form, annotation: &Annotation<'_>, input: &AnnotationInput) -> Value {
+    let untrimmed = annotation.text.as_str();
     let text = untrimmed.trim();
+    let list = annotation.list();
     let text_if = |is_valid: bool| Value::from(is_valid.then_some(text));
     let known = || without_variables(text, &input.resolved.variables);
     match form {
@@ -40,12 +45,12 @@ fn parse_native(form: Form, untrimmed: &str, input: &AnnotationInput) -> Value {
         Form::Size => json!(size(text)),
         Form::Duration => json!(values::milliseconds(text)),
         Form::Name => text_if(is_word(text, 1..=128, "!#%&'*+.^_`|~-")),
-        Form::Names => json!(names(text)),
-        Form::Networks => json!(networks(text)),
-        Form::Statuses => json!(statuses(text)),
-        Form::Conditions => json!(conditions(text)),
-        Form::Hosts => json!(hosts(text)),
-        Form::Origins => json!(origins(text)),
+        Form::Names => json!(names(list)),
+        Form::Networks => json!(networks(list)),
+        Form::Statuses => json!(statuses(list)),
+        Form::Conditions => json!(conditions(list)),
+        Form::Hosts => json!(hosts(list)),
+        Form::Origins => json!(origins(list)),
         Form::Text => text_if(is_line(text, 1024)),
         Form::Lines => text.into(),
         Form::Body => (untrimmed.len() <= 4096).then_some(untrimmed).into(),
@@ -53,14 +58,14 @@ fn parse_native(form: Form, untrimmed: &str, input: &AnnotationInput) -> Value {
         Form::Url => text_if(is_url(&known())),
         Form::Location => text_if(is_location(&known())),
         Form::Regex => text_if(pattern::is_pcre(text)),
-        Form::Replacements => json!(replacements(text)),
-        Form::Headers => json!(headers(text)),
-        Form::Rates => json!(rates(text)),
-        Form::Texts => json!(check_forms::texts(text)),
-        Form::Scopes => json!(check_forms::scopes(text)),
-        Form::Algorithms => json!(check_forms::algorithms(text)),
-        Form::Claims => json!(claims::parse(text)),
-        Form::ClaimHeaders => json!(check_forms::claim_headers(text)),
+        Form::Replacements => json!(replacements(list)),
+        Form::Headers => json!(headers(list)),
+        Form::Rates => json!(rates(list)),
+        Form::Texts => json!(check_forms::texts(list)),
+        Form::Scopes => json!(check_forms::scopes(list)),
+        Form::Algorithms => json!(check_forms::algorithms(list)),
+        Form::Claims => json!(claims::parse(list)),
+        Form::ClaimHeaders => json!(check_forms::claim_headers(list)),
         Form::IdentityHeader => text_if(check_forms::is_identity_header(text)),
         Form::Secret => json!(reference(text, &input.namespace, is_secret)),
         Form::ConfigMap => json!(reference(text, &input.namespace, is_config_map_key)),
@@ -94,7 +99,9 @@ fn parse_foreign(form: &str, untrimmed: &str, input: &AnnotationInput) -> Result
         "haproxy-ingress-origins" => json!(haproxy::alternatives(text)),
         "haproxy-ingress-auth-url" => json!(haproxy::auth_url(text, &input.namespace)),
         "haproxy-ingress-location" => json!(haproxy::location(text)),
-        "haproxy-ingress-auth-headers" => json!(if text == "-" { Some(Vec::new()) } else { names(text) }),
+        "haproxy-ingress-auth-headers" => {
+            json!(if text == "-" { Some(Vec::new()) } else { names(ListSource::Text(text)) })
+        }
         "haproxy-ingress-oauth-headers" => json!(haproxy::oauth_headers(text)),
         _ => return Err(format!("a table in the setting annotation_vocabularies has the unknown form `{form}`")),
     })
@@ -105,24 +112,24 @@ pub(super) fn milliseconds(text: &str) -> Option<u64> {
     number(text).or(values::milliseconds(text))
 }
 
-pub(super) fn names(text: &str) -> Option<Vec<String>> {
-    checked(words(text), 100, |name| is_word(name, 1..=128, "*._-"))
+pub(super) fn names(list: ListSource<'_>) -> Option<Vec<String>> {
+    checked(list.words()?, 100, |name| is_word(name, 1..=128, "*._-"))
 }
 
-pub(super) fn networks(text: &str) -> Option<Vec<String>> {
-    checked(words(&text.to_ascii_lowercase()), usize::MAX, is_network)
+pub(super) fn networks(list: ListSource<'_>) -> Option<Vec<String>> {
+    checked(list.lower_words()?, usize::MAX, is_network)
 }
 
 /// Returns what is wrong with a list that is too long for a finding to quote.
-pub(super) fn long_list_problem(text: &str) -> Option<String> {
-    let all = || items(text).flat_map(str::split_whitespace);
-    let count = all().count();
+pub(super) fn long_list_problem(list: ListSource<'_>) -> Option<String> {
+    let all = list.words()?;
+    let count = all.len();
     if count > MAX_NETWORKS {
         return Some(format!("at most {MAX_NETWORKS} networks, but it has {count}"));
     }
     // Whether the list may have exceptions with `!` is left to its form.
     let is_item = |item: &str| item == "!" || is_network(item.trim_start_matches('!'));
-    let (position, item) = all().enumerate().find(|(_, item)| !is_item(item))?;
+    let (position, item) = all.iter().enumerate().find(|(_, item)| !is_item(item))?;
     let start: String = item.chars().take(64).collect();
     Some(format!("IP addresses or networks, but item {} is `{start}`", position + 1))
 }
@@ -151,22 +158,23 @@ pub(super) fn is_location(text: &str) -> bool {
     is_url(text) || (text.starts_with(['/', '$']) && !text.contains(char::is_whitespace) && is_template(text))
 }
 
-pub(super) fn replacements(text: &str) -> Option<Vec<Replacement>> {
-    let replacement = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [regex, target] if pattern::is_pcre(regex) && is_template(target) => Some(pair(regex, target)),
-        _ => None,
-    };
-    (lines(text).count() <= 20).then(|| lines(text).map(replacement).collect())?
+pub(super) fn replacements(list: ListSource<'_>) -> Option<Vec<Replacement>> {
+    checked_pairs(list.pairs(["pattern", "replacement"], char::is_whitespace)?, 20, is_replacement)
 }
 
-pub(super) fn headers(text: &str) -> Option<Vec<Header>> {
-    let header = |line: &str| {
-        let (name, value) = line.split_once(':').map(|(name, value)| (name.trim(), value.trim()))?;
-        // The headers that frame a message belong to HAProxy.
-        let is_framing = is_in("content-length transfer-encoding connection upgrade", &name.to_ascii_lowercase());
-        (is_word(name, 1..=128, "._-") && !is_framing && is_template(value)).then(|| pair(name, value))
-    };
-    (lines(text).count() <= 100).then(|| lines(text).map(header).collect())?
+fn is_replacement(regex: &str, target: &str) -> bool {
+    let are_words = [regex, target].iter().all(|part| !part.is_empty() && !part.contains(char::is_whitespace));
+    are_words && pattern::is_pcre(regex) && is_template(target)
+}
+
+pub(super) fn headers(list: ListSource<'_>) -> Option<Vec<Header>> {
+    checked_pairs(list.pairs(["name", "value"], |c| c == ':')?, 100, is_header)
+}
+
+fn is_header(name: &str, value: &str) -> bool {
+    // The headers that frame a message belong to HAProxy.
+    let is_framing = is_in("content-length transfer-encoding connection upgrade", &name.to_ascii_lowercase());
+    is_word(name, 1..=128, "._-") && !is_framing && is_template(value)
 }
 
 pub(super) fn lines(text: &str) -> impl Iterator<Item = &str> {
@@ -187,6 +195,14 @@ pub(super) fn words(text: &str) -> Vec<String> {
 
 pub(super) fn checked(items: Vec<String>, limit: usize, is_valid: fn(&str) -> bool) -> Option<Vec<String>> {
     ((1..=limit).contains(&items.len()) && items.iter().all(|item| is_valid(item))).then_some(items)
+}
+
+pub(super) fn checked_pairs(
+    pairs: Vec<[String; 2]>,
+    limit: usize,
+    is_valid: fn(&str, &str) -> bool,
+) -> Option<Vec<[String; 2]>> {
+    (pairs.len() <= limit && pairs.iter().all(|[first, second]| is_valid(first, second))).then_some(pairs)
 }
 
 /// Replaces the variables that snippets define by one that is always known.
@@ -223,25 +239,28 @@ fn size(text: &str) -> Option<u64> {
     values::size(text, Multiples::Binary)
 }
 
-fn statuses(text: &str) -> Option<Vec<u64>> {
-    let statuses = words(text).into_iter().map(|text| number(&text).filter(|status| (400..600).contains(status)));
-    statuses.collect::<Option<Vec<_>>>().filter(|statuses| (1..=200).contains(&statuses.len()))
+fn statuses(list: ListSource<'_>) -> Option<Vec<u64>> {
+    let statuses: Option<Vec<u64>> = match list {
+        ListSource::Text(text) => words(text).iter().map(|word| number(word)).collect(),
+        ListSource::Items(items) => items.iter().map(Value::as_u64).collect(),
+    };
+    statuses.filter(|all| (1..=200).contains(&all.len()) && all.iter().all(|status| (400..600).contains(status)))
 }
 
-fn conditions(text: &str) -> Option<Vec<String>> {
-    let names = distinct(words(&text.to_ascii_lowercase()));
+fn conditions(list: ListSource<'_>) -> Option<Vec<String>> {
+    let names = distinct(list.lower_words()?);
     if names == ["none"] { Some(names) } else { checked(names, usize::MAX, |name| is_in(RETRY_CONDITIONS, name)) }
 }
 
-fn hosts(text: &str) -> Option<Vec<String>> {
-    checked(distinct(words(&text.to_ascii_lowercase())), 100, is_host)
+fn hosts(list: ListSource<'_>) -> Option<Vec<String>> {
+    checked(distinct(list.lower_words()?), 100, is_host)
 }
 
-pub(super) fn origins(text: &str) -> Option<Vec<String>> {
+pub(super) fn origins(list: ListSource<'_>) -> Option<Vec<String>> {
     let is_origin = |origin: &str| {
         regex!(r"^(?:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?)$").is_match(origin)
     };
-    let origins = checked(words(&text.to_ascii_lowercase()), usize::MAX, is_origin)?;
+    let origins = checked(list.lower_words()?, usize::MAX, is_origin)?;
     // Browsers omit the default port.
     let plain = |origin: &str| {
         let port = if origin.starts_with("https:") { ":443" } else { ":80" };
@@ -250,21 +269,34 @@ pub(super) fn origins(text: &str) -> Option<Vec<String>> {
     Some(origins.iter().map(|origin| plain(origin.trim_end_matches('/'))).collect())
 }
 
-/// Parses rates such as `100/m`, `1000/1d burst 50` and nginx's `10r/s burst=20`.
-fn rates(text: &str) -> Option<Vec<Rate>> {
-    let pattern =
-        regex!(r"([1-9][0-9]{0,5}) ?[rR]? ?/ ?([0-9A-Za-z.]+)(?: +(?i:burst)[ =]([1-9][0-9]{0,5}))?(?:[\s,]+|$)");
-    let mut rest = text;
+fn rates(list: ListSource<'_>) -> Option<Vec<Rate>> {
     let mut rates = Vec::new();
-    while !rest.is_empty() {
-        let found = pattern.captures(rest).filter(|found| found.get(0).is_some_and(|whole| whole.start() == 0))?;
-        let period = values::milliseconds(&found[2]).or(values::milliseconds(&format!("1{}", &found[2])));
-        let period = period.filter(|period| (1000..=MAX_PERIOD_MS).contains(period) && period % 1000 == 0)?;
-        let burst: u64 = found.get(3).or(found.get(1))?.as_str().parse().ok()?;
-        rates.push(Rate(found[1].parse().ok()?, period, burst - 1));
-        rest = &rest[found[0].len()..];
+    if let ListSource::Text(mut rest) = list {
+        while !rest.is_empty() {
+            let (rate, after) = first_rate(rest)?;
+            rates.push(rate);
+            rest = after;
+        }
+    } else {
+        for item in list.words()? {
+            let (rate, _) = first_rate(&item).filter(|(_, after)| after.is_empty())?;
+            rates.push(rate);
+        }
     }
+
     (1..=4).contains(&rates.len()).then_some(rates)
+}
+
+/// Parses a rate such as `100/m`, `1000/1d burst 50` or nginx's `10r/s burst=20`. Also returns the text after it.
+fn first_rate(text: &str) -> Option<(Rate, &str)> {
+    let pattern =
+        regex!(r"^([1-9][0-9]{0,5}) ?[rR]? ?/ ?([0-9A-Za-z.]+)(?: +(?i:burst)[ =]([1-9][0-9]{0,5}))?(?:[\s,]+|$)");
+    let found = pattern.captures(text)?;
+
+    let period = values::milliseconds(&found[2]).or(values::milliseconds(&format!("1{}", &found[2])));
+    let period = period.filter(|period| (1000..=MAX_PERIOD_MS).contains(period) && period % 1000 == 0)?;
+    let burst: u64 = found.get(3).or(found.get(1))?.as_str().parse().ok()?;
+    Some((Rate(found[1].parse().ok()?, period, burst - 1), &text[found[0].len()..]))
 }
 
 fn reference(text: &str, own_namespace: &str, is_name: fn(&str) -> bool) -> Option<String> {

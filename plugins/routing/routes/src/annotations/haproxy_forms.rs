@@ -11,6 +11,7 @@ use translation::{distinct, pair};
 use super::{
     AnnotationInput,
     forms::{self, is_in, items, lines},
+    list_source::ListSource,
 };
 
 #[derive(Default, Serialize, Deserialize)]
@@ -70,7 +71,7 @@ pub(super) fn headers(text: &str) -> Option<Vec<Header>> {
             value.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')).map(|inner| inner.replace("\\\"", "\""));
         Some(format!("{name}: {}\n", log_format(unquoted.as_deref().unwrap_or(value))?))
     };
-    forms::headers(&lines(text).map(translate).collect::<Option<String>>()?)
+    forms::headers(ListSource::Text(&lines(text).map(translate).collect::<Option<String>>()?))
 }
 
 pub(super) fn rewrites(text: &str) -> Option<Vec<Replacement>> {
@@ -78,7 +79,7 @@ pub(super) fn rewrites(text: &str) -> Option<Vec<Replacement>> {
         let (regex, target) = line.split_once(char::is_whitespace).unwrap_or(("(.*)", line));
         Some(format!("{regex} {}\n", regex!(r"\\([1-9])").replace_all(&log_format(target.trim())?, "$$${1}")))
     };
-    forms::replacements(&lines(text).map(translate).collect::<Option<String>>()?)
+    forms::replacements(ListSource::Text(&lines(text).map(translate).collect::<Option<String>>()?))
 }
 
 /// Returns the method and the path of a health check.
@@ -102,8 +103,8 @@ pub(super) fn allow_list(text: &str) -> Option<AllowList> {
     let mut list = AllowList::default();
     for item in items(text) {
         match item.strip_prefix('!') {
-            Some(exception) => list.exceptions.extend(forms::networks(exception)?),
-            None => list.networks.extend(forms::networks(item)?),
+            Some(exception) => list.exceptions.extend(forms::networks(ListSource::Text(exception))?),
+            None => list.networks.extend(forms::networks(ListSource::Text(item))?),
         }
     }
     items(text).next().map(|_| list)
@@ -138,7 +139,7 @@ pub(super) fn oauth_headers(text: &str) -> Option<Vec<String>> {
         let source = source.replace("auth_response_email", "x-auth-request-email").replace('_', "-");
         (source.is_empty() || source.eq_ignore_ascii_case(name)).then(|| format!("{name},"))
     };
-    forms::names(&items(text).map(header_name).collect::<Option<String>>()?)
+    forms::names(ListSource::Text(&items(text).map(header_name).collect::<Option<String>>()?))
 }
 
 fn header_variable(name: &str) -> String {

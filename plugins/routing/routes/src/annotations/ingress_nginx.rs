@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use route_model::{Replacement, pattern, regex};
 use translation::{FIX_ANNOTATION, Finding, Reason, pair, to_text};
 
-use super::{Origin, forms, nginx_snippets, reader::TableReader};
+use super::{Origin, forms, list_source::ListSource, nginx_snippets, reader::TableReader};
 use crate::{
     ingress::Path,
     options::{BackendProtocol, Fields as _, HttpsRedirect, Options, Rate, fields, is_on, positive},
@@ -146,7 +146,8 @@ fn timeout(reader: &TableReader<'_>, effective: &Parameters) -> Option<u64> {
 
 /// Returns the valid origins. Skipping an invalid one is safe, because it only allows fewer origins.
 fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
-    let (valid, invalid): (Vec<_>, Vec<_>) = forms::items(text).partition(|item| forms::origins(item).is_some());
+    let (valid, invalid): (Vec<_>, Vec<_>) =
+        forms::items(text).partition(|item| forms::origins(ListSource::Text(item)).is_some());
     if let Some(first) = invalid.first() {
         let key = format!("{}cors-allow-origin", reader.table.prefix());
         let first = super::reader::excerpt(first);
@@ -157,7 +158,7 @@ fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
             "write SCHEME://HOST[:PORT], or remove them",
         ));
     }
-    valid.into_iter().filter_map(forms::origins).flatten().collect()
+    valid.into_iter().map(ListSource::Text).filter_map(forms::origins).flatten().collect()
 }
 
 /// Removes the keys that would change the default authentication.

@@ -129,7 +129,8 @@ impl<'a> TableReader<'a> {
                 self.report(Finding::warning(Reason::InvalidValue, message, hint).error_if(service.is_none()));
             }
             return Ok(());
-        } else if let Some(item) = check_forms::ambiguous_item(text).filter(|_| is_reported && key.form == Form::Texts)
+        } else if let Some(item) =
+            check_forms::ambiguous_item(annotation.list()).filter(|_| is_reported && key.form == Form::Texts)
         {
             let message = format!("{label} has `{}`, which is read as one value", excerpt(item));
             let hint = "separate several values with commas, or put one value with spaces in double quotes";
@@ -149,7 +150,7 @@ impl<'a> TableReader<'a> {
             && ["networks", "haproxy-ingress-allowlist"].contains(&key.form.as_str());
         if is_address_list
             && text.len() > EXCERPT_CHARACTERS
-            && let Some(expected) = forms::long_list_problem(text)
+            && let Some(expected) = forms::long_list_problem(annotation.list())
         {
             return Ok(Some(expected));
         }
@@ -159,13 +160,13 @@ impl<'a> TableReader<'a> {
             _ if text.is_empty() || (is_long && !is_address_list) => Value::Null,
             (_, Some(pattern)) => self.matches(pattern, text).then_some(text).into(),
             _ if is_native && key.form == Form::Boolean => values::switch(text).into(),
-            _ if is_native && option == "cors-methods" => forms::names(text)
+            _ if is_native && option == "cors-methods" => forms::names(annotation.list())
                 .map(|names| names.iter().map(|name| spellings::method(name)).collect::<Value>())
                 .into(),
             // Findings refer to a snippet's line numbers, so its leading blank lines stay.
             _ if is_native && nginx_snippets::NATIVE_KEYS.contains(&option) => annotation.text.as_str().into(),
             _ if key.form == Form::Plugins => self.plugins(annotation),
-            _ => forms::parse(&key.form, &annotation.text, self.input)?,
+            _ => forms::parse(&key.form, annotation, self.input)?,
         };
         let most = positive(key.max).unwrap_or(if key.form == Form::Size { 1 << 60 } else { (1 << 31) - 1 });
         if key.form != FormName::None && value.as_u64().is_some_and(|number| !(key.min..=most).contains(&number)) {
@@ -191,11 +192,15 @@ impl<'a> TableReader<'a> {
     }
 
     fn plugins(&mut self, annotation: &Annotation<'_>) -> Value {
+        if let Some(items) = annotation.items {
+            return json!(check_forms::plugins(items));
+        }
+
         let document = check_forms::plugin_document(annotation.text.trim()).unwrap_or_else(|| {
             self.progress.pending.documents.insert(annotation.key.to_owned(), annotation.text.clone());
             self.input.resolved.documents[annotation.key].clone()
         });
-        json!(check_forms::plugins(&document))
+        json!(document.as_array().and_then(|items| check_forms::plugins(items)))
     }
 
     fn matches(&mut self, pattern: &str, text: &str) -> bool {

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 
 use route_options::Key;
 use serde::Deserialize;
+use serde_json::Value;
 
+use super::{fields::PREFIX, list_source::ListSource};
 use crate::options::OptionMap;
 
 /// The prefix that two controllers share.
@@ -40,7 +42,10 @@ pub(super) struct Annotation<'a> {
     pub(super) key: &'a str,
     pub(super) prefix: &'a str,
     pub(super) name: &'a str,
+    /// The value as a text. That of a list is only for findings and limits, and is empty if the list is.
     pub(super) text: String,
+    /// The items, if the value is a list from a RoutePolicy.
+    pub(super) items: Option<&'a [Value]>,
 }
 
 /// Returns the annotations that a table may read, and the shadowed keys, each with the key that applies instead. A key
@@ -62,8 +67,9 @@ pub(super) fn candidates<'a>(
         {
             shadowed.insert(key.clone(), twin);
         } else {
-            let text = translation::to_text(value);
-            found.push(Annotation { key, prefix, name, text });
+            let items = value.as_array().filter(|_| prefix == PREFIX).map(Vec::as_slice);
+            let text = if matches!(items, Some([])) { String::new() } else { translation::to_text(value) };
+            found.push(Annotation { key, prefix, name, text, items });
         }
     }
     (found, shadowed)
@@ -85,6 +91,19 @@ pub(super) fn fallback_rank(annotations: &[Annotation<'_>], tables: &[Table]) ->
 fn split(key: &str) -> (&str, &str) {
     key.rfind('/').map_or((NO_PREFIX, key), |slash| key.split_at(slash + 1))
 }
+
+// === impl Annotation ===
+
+impl Annotation<'_> {
+    pub(super) fn list(&self) -> ListSource<'_> {
+        match self.items {
+            Some(items) => ListSource::Items(items),
+            None => ListSource::Text(self.text.trim()),
+        }
+    }
+}
+
+// === impl Table ===
 
 impl Table {
     pub(super) fn rank(&self) -> i64 {

@@ -1,4 +1,4 @@
-//! Applies policies to an Ingress, as annotations.
+//! Applies policies to an Ingress. Their fields replace its annotations, and keep their types.
 
 use route_model::text;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     alternatives::satisfy::{self, AccessContribution},
-    annotations::fields::{PREFIX, option_path},
+    annotations::fields::{self, PREFIX, option_path},
     checks::{CheckFamily, DeclaredCheck},
     options::{OptionMap, Options},
 };
@@ -64,7 +64,7 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
         contributions.insert(0, AccessContribution::from_annotations(&annotations));
         satisfy::report_merge(translation, &contributions);
     }
-    lists::expand(translation, &level.namespace, &mut parsed.annotations);
+    lists::expand(translation, &level.namespace, &mut parsed);
     let mut invalid = problem.or(invalid);
     let replaced: Vec<_> = parsed.annotations.keys().filter_map(|key| CheckFamily::for_option(key)).collect();
     annotations.retain(|key, _| {
@@ -76,22 +76,20 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
         }
         !is_lost
     });
-    for (key, mut text) in parsed.annotations {
+    for (key, mut value) in parsed.annotations {
         if claimed.contains(&key) {
             invalid = Some(format!("another library implements {key}, so a RoutePolicy cannot set it"));
         }
-        match annotations.get(&key).filter(|own| **own != text) {
-            Some(own) if key.ends_with(CUMULATIVE) => {
-                text = [own, &text].map(to_text).join(",").into();
-            }
-            Some(_) => {
+        if let Some(own) = annotations.get(&key).filter(|own| !fields::is_same(own, &value)) {
+            if let Some(items) = value.as_array().filter(|_| key.ends_with(CUMULATIVE)) {
+                value = fields::concatenate(own, items);
+            } else {
                 let message =
                     format!("annotation {key} has no effect, because a RoutePolicy sets {}", option_path(&key));
                 findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "remove one of the two"));
             }
-            None => {}
         }
-        annotations.insert(key, text);
+        annotations.insert(key, value);
     }
     let closed = |problem| Finding::warning(Reason::RouteClosed, format!("routes are closed with 403: {problem}"), "");
     if reports {

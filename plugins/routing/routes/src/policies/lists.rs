@@ -1,17 +1,18 @@
 //! The long address lists of a policy. Every route reads the emitted policy, so that value has only references to them.
 
 use route_model::ListReference;
+use route_options::OptionName;
 use serde_json::json;
-use translation::{Query, Result, Translation, to_text};
+use translation::{Query, Result, Translation, parse};
 
 use super::ParsedPolicy;
-use crate::{address_lists, annotations::fields::PREFIX, options::OptionMap};
+use crate::{address_lists, annotations::fields::annotation_key};
 
 /// The collection of the networks, by namespace and reference.
 const COLLECTION: &str = "_route-policy-lists";
-const OPTIONS: [&str; 2] = ["allow-list", "deny-list"];
+const OPTIONS: [OptionName; 2] = [OptionName::AllowList, OptionName::DenyList];
 
-/// Stores the long lists, and puts their references into the options and the annotations.
+/// Stores the long lists, and puts their references into the options.
 pub(super) fn store(translation: &mut Translation, namespace: &str, parsed: &mut ParsedPolicy) -> Result<()> {
     let Some(replaced) = address_lists::store_long(translation, &mut parsed.options)? else {
         parsed.is_closed = true;
@@ -20,27 +21,29 @@ pub(super) fn store(translation: &mut Translation, namespace: &str, parsed: &mut
     let lists = [(replaced.allow_list, &parsed.options.allow_list), (replaced.deny_list, &parsed.options.deny_list)];
     for (option, (networks, stored)) in OPTIONS.into_iter().zip(lists) {
         if let (Some(networks), Some([reference])) = (networks, stored.as_deref()) {
-            translation.emit_typed(COLLECTION, [namespace, reference.as_str()], networks.join(","));
-            parsed.annotations.insert(format!("{PREFIX}{option}"), json!(reference));
+            translation.emit_typed(COLLECTION, [namespace, reference.as_str()], networks);
+            parsed.annotations.remove(&annotation_key(option));
         }
     }
     Ok(())
 }
 
-/// Replaces the references in the annotations of policies with their networks, which an Ingress combines with its own.
-pub(super) fn expand(translation: &mut Translation, namespace: &str, annotations: &mut OptionMap) {
-    let mut expand_item = |item: &str| match ListReference::parse(item) {
-        // A reference that remains is invalid in an annotation, which closes the routes.
-        Some(_) => {
-            let networks = translation.value(Query::first(COLLECTION, json!([namespace, item])));
-            networks.as_str().unwrap_or(item).to_owned()
-        }
-        None => item.to_owned(),
-    };
-    for option in OPTIONS {
-        if let Some(list) = annotations.get_mut(&format!("{PREFIX}{option}")) {
-            let items: Vec<_> = to_text(list).split(',').map(&mut expand_item).collect();
-            *list = items.join(",").into();
-        }
+/// Gives the fields for an Ingress the complete address lists of the merged options.
+pub(super) fn expand(translation: &mut Translation, namespace: &str, parsed: &mut ParsedPolicy) {
+    let lists = [&parsed.options.allow_list, &parsed.options.deny_list];
+    for (option, list) in OPTIONS.into_iter().zip(lists) {
+        let Some(list) = list else { continue };
+        let networks = list.iter().flat_map(|item| expand_item(translation, namespace, item));
+        parsed.annotations.insert(annotation_key(option), networks.collect());
     }
+}
+
+fn expand_item(translation: &mut Translation, namespace: &str, item: &str) -> Vec<String> {
+    if ListReference::parse(item).is_none() {
+        return vec![item.to_owned()];
+    }
+
+    let networks = translation.value(Query::first(COLLECTION, json!([namespace, item])));
+    // A reference that remains is an invalid network, which closes the routes.
+    parse(&networks).unwrap_or_else(|_| vec![item.to_owned()])
 }

@@ -71,9 +71,6 @@ impl MergedPolicies {
     fn overlay_policy(&mut self, mut later: ParsedPolicy) {
         let own = &mut self.parsed;
         extend_list(own.options.deny_list.as_ref(), &mut later.options.deny_list);
-        if let Some(networks) = own.options.deny_list.as_ref().and(later.options.deny_list.as_ref()) {
-            later.annotations.insert(format!("{PREFIX}{CUMULATIVE}"), networks.join(",").into());
-        }
         // A Secret's users are declared in the format of the policy that names it.
         let format = format!("{PREFIX}basic-auth-format");
         if later.options.basic_auth_secret.is_some() {

@@ -72,6 +72,69 @@ fn an_item_of_a_list_stays_one_item() {
 }
 
 #[test]
+fn a_separator_in_a_text_is_part_of_the_item() {
+    let audiences = json!(["CN=shop,O=example", "two words", "\"quoted\""]);
+    let read = read("x", &json!({ "form": "texts" }), "x", &audiences);
+
+    assert!(read.reasons().is_empty(), "{:?}", read.reasons());
+    let parsed = read.emitted("_route-policies")[0];
+    assert_eq!(parsed["options"]["x"], audiences);
+    assert_eq!(parsed["annotations"]["haptic.rs/x"], audiences);
+}
+
+#[test]
+fn an_invalid_list_closes_the_routes_only_if_it_restricts_access() {
+    for (form, value) in [
+        ("networks", json!(["::1 ::2"])),
+        ("networks", json!(["::1", " "])),
+        ("networks", json!(["::1", null])),
+        ("names", json!(["a,b"])),
+        ("scopes", json!(["a b"])),
+        ("texts", json!(["a\nb"])),
+        ("texts", json!([1])),
+        ("statuses", json!(["404"])),
+        ("rates", json!(["1/1s 2/1m"])),
+        ("claims", json!([""])),
+        ("claim-headers", json!([{ "name": "A", "claim": "b", "other": "c" }])),
+        ("replacements", json!([{ "pattern": "", "replacement": "a b" }])),
+        ("plugins", json!(["a"])),
+    ] {
+        for access in [true, false] {
+            let read = read("x", &json!({ "form": form, "access": access }), "x", &value);
+
+            assert_eq!(read.reasons(), ["InvalidValue"], "{form} {value}");
+            let parsed = read.emitted("_route-policies")[0];
+            assert_eq!(parsed["options"], json!({}), "{form} {value}");
+            assert_eq!(parsed["is_closed"], access, "{form} {value}");
+        }
+    }
+}
+
+#[test]
+fn an_empty_list_is_invalid_only_as_a_restriction() {
+    for access in [true, false] {
+        let read =
+            read("request-headers", &json!({ "form": "headers", "access": access }), "requestHeaders", &json!([]));
+
+        assert_eq!(read.reasons().len(), usize::from(access));
+        assert_eq!(read.emitted("_route-policies")[0]["is_closed"], access);
+    }
+}
+
+#[test]
+fn the_deny_lists_of_an_ingress_and_its_policies_add_up() {
+    let world = json!({
+        "first _route-policies shop a": { "options": { "deny-list": ["::4"] } },
+        "first _route-policies shop b": { "options": { "deny-list": ["::3"] } },
+    });
+    let annotations = json!({ "haptic.rs/route-policy": "a, b", "haptic.rs/deny-list": "::1, ::2" });
+    let input = json!({ "namespace": "shop", "name": "web", "annotations": annotations, "reports": false });
+
+    let applied = translate::<Routes>("haptic_policy_annotations", &input, &world).value;
+    assert_eq!(applied["annotations"], json!({ "haptic.rs/deny-list": ["::1", "::2", "::3", "::4"] }));
+}
+
+#[test]
 fn the_line_break_of_a_block_scalar_is_not_part_of_a_value() {
     let header = json!({ "name": "A", "value": "b c\n" });
     for (option, form, item, expected) in [
