@@ -17,5 +17,5 @@ pub use self::{
     key::{Class, Key, field_name, key_name},
     name::OptionName,
     native_key::{NativeKey, Syntax},
-    properties::{AccessProperty, NeutralValue, OptionEffect, OptionScope, Role, UrlUse},
+    properties::{AccessProperty, Inheritance, NeutralValue, OptionEffect, OptionScope, Role, UrlUse},
 };

@@ -1,8 +1,8 @@
 //! The names of the options, and their properties.
 
 use crate::{
-    AccessProperty, Form, NativeKey, NeutralValue, OptionEffect, OptionScope, Syntax, UrlUse, declarations::syntaxes,
-    key_name,
+    AccessProperty, Form, Inheritance, NativeKey, NeutralValue, OptionEffect, OptionScope, Syntax, UrlUse,
+    declarations::syntaxes, key_name,
 };
 
 /// Each property has its own function, so that a plugin links only those that it calls.
@@ -15,6 +15,7 @@ macro_rules! option_names {
             url: $url:ident,
             neutral: $neutral:ident $(($value:literal))?,
             needs: [$($needed:ident),*],
+            $(inheritance: $inheritance:ident $(($other:ident))?,)?
             key: $key:expr,
         }
     )*) => {
@@ -76,6 +77,13 @@ macro_rules! option_names {
             pub const fn needs(self) -> &'static [Self] {
                 match self {
                     $(Self::$variant => &[$(Self::$needed),*],)*
+                }
+            }
+
+            pub const fn inheritance(self) -> Inheritance {
+                match self {
+                    $($(Self::$variant => Inheritance::$inheritance $((Self::$other))?,)?)*
+                    _ => Inheritance::Replaceable,
                 }
             }
 

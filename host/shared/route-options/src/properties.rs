@@ -1,4 +1,4 @@
-//! The properties that each declaration must state.
+//! The properties of a declaration. Only `inheritance` is optional.
 //!
 //! The property `access` decides which options each level of policies enforces on its own, which defaults protect
 //! Gateway routes, and which keys close a route on which nothing enforces them. Every option of a request check is a
@@ -6,6 +6,8 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::OptionName;
 
 /// The role of an option in access control. Each object enforces such options on its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +46,27 @@ pub enum OptionScope {
     Applied,
     /// Not at all. The text names what Gateway API has instead.
     Ingress(&'static str),
+}
+
+/// How the values of an option from several sources are combined.
+///
+/// An option with a [`Role`] never passes from an outer object to an inner one, because each enforces its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Inheritance {
+    /// The value of the narrower policy or the inner object wins. This is the default.
+    Replaceable,
+    /// The lists of strings from all annotations and policies of one object add up.
+    Cumulative,
+    /// Among the policies of one object, the value comes from the one that provides this other option.
+    Accompanies(OptionName),
+    /// The list of the outer object follows that of the inner one, so that its edits win.
+    Appended,
+    /// The smaller limit of the outer and the inner object wins. 0 is unlimited.
+    Smallest,
+    /// The value of the outer object wins, unless it is the [`NeutralValue`].
+    OuterUnlessNeutral,
+    /// The value of the outer object wins if that object sets this option to true.
+    OuterIfTrue(OptionName),
 }
 
 /// What an option acts on.

@@ -40,13 +40,10 @@ use crate::{
     checks::{self, CheckFamily},
     ingress::Spec,
     options::{
-        CertificateMode, HttpsRedirect, OptionMap, Options, Role, Satisfy, extend_list, is_on, option_role,
-        restricts_access,
+        CertificateMode, HttpsRedirect, OptionMap, Options, Role, Satisfy, extend_list, is_cumulative, is_on,
+        option_role, restricts_access,
     },
 };
-
-/// The option whose values from all tables are concatenated. For all others, the table of the lowest rank wins.
-const CUMULATIVE: &str = "deny-list";
 
 pub(crate) struct AnnotationInput {
     pub(crate) annotations: OptionMap,
@@ -226,14 +223,16 @@ impl ParsedAnnotations {
 
     fn combine(&mut self, mut options: Options, table: &Table, origin: &Origin) {
         let own = &mut self.summary.own;
-        extend_list(own.deny_list.as_ref(), &mut options.deny_list);
-        let is_reported = |name: &String| *origin == Origin::Ingress && name != CUMULATIVE && restricts_access(name);
-        for name in own.conflicts(&options).into_iter().filter(is_reported) {
-            let message = format!(
-                "annotations of two controllers set {name} differently, and only the one under {} applies",
-                table.prefix()
-            );
-            self.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "remove one of them"));
+        for name in own.conflicts(&options) {
+            if is_cumulative(&name) {
+                options.accumulate(&name, own);
+            } else if *origin == Origin::Ingress && restricts_access(&name) {
+                let message = format!(
+                    "annotations of two controllers set {name} differently, and only the one under {} applies",
+                    table.prefix()
+                );
+                self.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "remove one of them"));
+            }
         }
         own.overlay(options);
     }

@@ -4,8 +4,8 @@ mod choices;
 mod fields;
 
 use route_model::{Block, Header, PathType, Replacement};
-use route_options::OptionName;
 pub(crate) use route_options::Role;
+use route_options::{Inheritance, OptionName};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use serde_json::{Map, Value};
 use translation::{distinct, to_text};
@@ -82,6 +82,11 @@ pub(crate) fn option_role(option: &str) -> Option<Role> {
     }
     let is_snippet = option.starts_with("nginx-") && option.ends_with("-snippet");
     (is_snippet || CheckFamily::for_option(option).is_some()).then_some(Role::Restriction)
+}
+
+/// Returns whether the lists of an option from all annotations and policies of one object add up.
+pub(crate) fn is_cumulative(option: &str) -> bool {
+    OptionName::find(option).is_some_and(|declared| declared.inheritance() == Inheritance::Cumulative)
 }
 
 /// Returns whether an option can deny a client merely by being set.
@@ -185,6 +190,25 @@ impl Options {
         self.names().is_empty()
     }
 
+    /// Returns the value of an option that has a field, or null if it is not set.
+    pub(crate) fn get(&self, option: &str) -> Value {
+        let found = self.fields_unlike(None).into_iter().find(|(name, _)| name == option);
+        found.map_or(Value::Null, |(_, field)| field.get())
+    }
+
+    /// Makes the list of a cumulative option start with the items of `earlier`.
+    pub(crate) fn accumulate(&mut self, option: &str, earlier: &Self) {
+        let items = earlier.items(option).into_iter().chain(self.items(option));
+        let texts = distinct(items.map(|item| to_text(&item)).collect());
+        self.set(option, &Value::from(texts)).expect("a cumulative option is a list of strings");
+    }
+
+    /// Makes the list of an option end with the items of `later`.
+    pub(crate) fn append(&mut self, option: &str, later: &Self) {
+        let items = [self.items(option), later.items(option)].concat();
+        self.set(option, &Value::Array(items)).expect("an appended option is a list");
+    }
+
     /// Sets an option to the value of a table's row. Null unsets it.
     pub(crate) fn set(&mut self, option: &str, value: &Value) -> Result<(), String> {
         match Self::position(option) {
@@ -216,6 +240,13 @@ impl Options {
     pub(crate) fn to_map(&self) -> OptionMap {
         let fields = self.fields_unlike(None).into_iter().map(|(name, field)| (name, field.get()));
         fields.chain(self.others.clone()).collect()
+    }
+
+    fn items(&self, option: &str) -> Vec<Value> {
+        match self.get(option) {
+            Value::Array(items) => items,
+            _ => Vec::new(),
+        }
     }
 
     fn names_unlike(&self, other: Option<&Self>) -> Vec<String> {

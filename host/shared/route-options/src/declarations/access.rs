@@ -29,6 +29,7 @@ macro_rules! access {
             }
             DenyList(deny_list: Vec<String>) = "deny-list" {
                 access: Restriction, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                inheritance: Cumulative,
                 key: Some(NativeKey::form(Form::Networks, "Rejects these clients with 403.").closes_if_invalid()),
             }
             AllowListConfigMap(allow_list_config_map: String) = "allow-list-config-map" {
@@ -76,6 +77,7 @@ macro_rules! access {
             BasicAuthFormat(basic_auth_format: UserFormat) = "basic-auth-format" {
                 access: Parameter, scope: Policy, effect: Request, url: Ignored, neutral: Empty,
                 needs: [BasicAuthSecret],
+                inheritance: Accompanies(BasicAuthSecret),
                 key: Some(NativeKey::words(
                     &[("htpasswd", "htpasswd"), ("map", "map")],
                     "`htpasswd` (the default) reads a password file from the key `auth`. `map` reads one key for each \

@@ -13,18 +13,22 @@ macro_rules! headers {
             }
             RequestHeaders(request_headers: Vec<Header>) = "request-headers" {
                 access: None, scope: Inherited, effect: Backend, url: Ignored, neutral: Empty, needs: [],
+                inheritance: Appended,
                 key: Some(NativeKey::form(Form::Headers, "Sets request headers.")),
             }
             ResponseHeaders(response_headers: Vec<Header>) = "response-headers" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                inheritance: Appended,
                 key: Some(NativeKey::form(Form::Headers, "Sets response headers.")),
             }
             RemoveRequestHeaders(remove_request_headers: Vec<String>) = "remove-request-headers" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                inheritance: Appended,
                 key: Some(NativeKey::form(Form::Names, "Removes request headers.")),
             }
             RemoveResponseHeaders(remove_response_headers: Vec<String>) = "remove-response-headers" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                inheritance: Appended,
                 key: Some(NativeKey::form(Form::Names, "Removes response headers.")),
             }
             ReplaceLocation(replace_location: Vec<Replacement>) = "replace-location" {
@@ -44,6 +48,7 @@ macro_rules! headers {
             }
             AccessLog(access_log: bool) = "access-log" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: None, needs: [],
+                inheritance: OuterIfTrue(AccessLog),
                 key: Some(NativeKey::form(
                     Form::Boolean,
                     "`false` excludes the requests from the access log and the traffic metrics.",

@@ -9,6 +9,7 @@ macro_rules! limits {
 
             MaxBodySize(max_body_size: u64) = "max-body-size" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                inheritance: Smallest,
                 key: Some(NativeKey::form(Form::Size, "Rejects larger request bodies with 413. `0` is unlimited.")),
             }
             RequestBuffering(request_buffering: bool) = "request-buffering" {
@@ -53,6 +54,7 @@ macro_rules! limits {
             }
             BandwidthLimit(bandwidth_limit: u64) = "bandwidth-limit" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                inheritance: Smallest,
                 key: Some(NativeKey::form(
                     Form::Size,
                     "Limits each response to this many bytes per second.",

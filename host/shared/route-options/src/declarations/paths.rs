@@ -132,6 +132,7 @@ macro_rules! paths {
             }
             HttpsRedirect(https_redirect: HttpsRedirect) = "https-redirect" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Empty, needs: [],
+                inheritance: OuterIfTrue(HttpsRedirect),
                 key: Some(NativeKey::new(
                     Syntax::TrueOrFalse,
                     "Redirects HTTP requests to HTTPS. The default is the setting `https_redirect`.",
@@ -140,6 +141,7 @@ macro_rules! paths {
             HttpsRedirectCode(https_redirect_code: u64) = "https-redirect-code" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Number(308),
                 needs: [HttpsRedirect],
+                inheritance: OuterIfTrue(HttpsRedirect),
                 key: Some(NativeKey::new(
                     syntaxes::REDIRECT_CODES,
                     "The status of the HTTPS redirect. The default is 308.",
@@ -147,6 +149,7 @@ macro_rules! paths {
             }
             HttpsRedirectPort(https_redirect_port: u64) = "https-redirect-port" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Empty, needs: [HttpsRedirect],
+                inheritance: OuterIfTrue(HttpsRedirect),
                 key: Some(NativeKey::form(
                     Form::Integer,
                     "The port in the HTTPS redirect. The default is the setting `public_https_port`.",
@@ -154,6 +157,7 @@ macro_rules! paths {
             }
             Hsts(hsts: String) = "hsts" {
                 access: None, scope: Inherited, effect: Request, url: Ignored, neutral: Text("false"), needs: [],
+                inheritance: OuterUnlessNeutral,
                 key: Some(NativeKey::pattern(
                     "false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?",
                     "false, or a header value such as max-age=31536000",

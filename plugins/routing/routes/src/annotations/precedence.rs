@@ -6,10 +6,10 @@ use route_options::Class;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CUMULATIVE, Table,
+    Table,
     table::{candidates, fallback_rank},
 };
-use crate::options::OptionMap;
+use crate::options::{OptionMap, is_cumulative};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -39,7 +39,7 @@ pub(crate) fn resolve(PrecedenceInput { annotations, tables }: PrecedenceInput) 
             let Some(row) = table.keys.get(annotation.name) else { continue };
             let option = row.option.as_deref().unwrap_or(annotation.name);
             let (rank, key) = *owners.entry(option).or_insert((table.rank(), annotation.key));
-            let yields = rank < table.rank() && option != CUMULATIVE && row.class != Class::Unsupported;
+            let yields = rank < table.rank() && !is_cumulative(option) && row.class != Class::Unsupported;
             let resolution = Resolution { rank: Some(table.rank()), winner: yields.then(|| key.to_owned()) };
             resolutions.entry(annotation.key.to_owned()).or_insert(resolution);
         }

@@ -11,13 +11,13 @@ use translation::{
 
 use super::{
     lists,
-    merge::{CUMULATIVE, MergedPolicies, lost_fields},
+    merge::{MergedPolicies, lost_fields},
 };
 use crate::{
     alternatives::satisfy::{self, AccessContribution},
     annotations::fields::{self, PREFIX, option_path},
     checks::{CheckFamily, DeclaredCheck},
-    options::{OptionMap, Options},
+    options::{OptionMap, Options, is_cumulative},
 };
 
 #[derive(Deserialize)]
@@ -81,7 +81,7 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
             invalid = Some(format!("another library implements {key}, so a RoutePolicy cannot set it"));
         }
         if let Some(own) = annotations.get(&key).filter(|own| !fields::is_same(own, &value)) {
-            if let Some(items) = value.as_array().filter(|_| key.ends_with(CUMULATIVE)) {
+            if let Some(items) = value.as_array().filter(|_| is_cumulative(key.trim_start_matches(PREFIX))) {
                 value = fields::concatenate(own, items);
             } else {
                 let message =

@@ -1,5 +1,6 @@
 //! The precedence among policies. docs/routing/route-policies.md states it.
 
+use route_options::{Inheritance, OptionName};
 use translation::{
     Result, Translation,
     policies::{Attached, Level, MAX_POLICIES},
@@ -8,13 +9,10 @@ use translation::{
 use super::ParsedPolicy;
 use crate::{
     alternatives::satisfy::AccessContribution,
-    annotations::fields::{PREFIX, option_path},
+    annotations::fields::{annotation_key, option_path},
     checks::CheckFamily,
-    options::{HttpsRedirect, Options, extend_list, is_on, option_role, positive},
+    options::{Options, is_cumulative, option_role, positive},
 };
-
-/// The option whose values from all policies of an object are concatenated.
-pub(super) const CUMULATIVE: &str = "deny-list";
 
 /// The result of merging all policies of one object.
 #[derive(Default)]
@@ -34,6 +32,15 @@ impl ParsedPolicy {
     /// Returns whether the policy's routes must not be served without it.
     pub(super) fn protects(&self) -> bool {
         self.is_closed || self.restricts()
+    }
+
+    fn has(&self, option: OptionName) -> bool {
+        !self.options.get(option.as_str()).is_null()
+    }
+
+    fn remove(&mut self, option: OptionName) {
+        self.options.retain(|name| name != option.as_str());
+        self.annotations.remove(&annotation_key(option));
     }
 }
 
@@ -70,22 +77,24 @@ impl MergedPolicies {
     /// Adds a policy that wins over the earlier ones.
     fn overlay_policy(&mut self, mut later: ParsedPolicy) {
         let own = &mut self.parsed;
-        extend_list(own.options.deny_list.as_ref(), &mut later.options.deny_list);
-        // A Secret's users are declared in the format of the policy that names it.
-        let format = format!("{PREFIX}basic-auth-format");
-        if later.options.basic_auth_secret.is_some() {
-            own.options.basic_auth_format = None;
-            own.annotations.remove(&format);
-        } else if own.options.basic_auth_secret.is_some() {
-            later.options.basic_auth_format = None;
-            later.annotations.remove(&format);
+        for &option in OptionName::ALL {
+            match option.inheritance() {
+                Inheritance::Cumulative if own.has(option) && later.has(option) => {
+                    later.options.accumulate(option.as_str(), &own.options);
+                }
+                Inheritance::Accompanies(main) if later.has(main) => own.remove(option),
+                Inheritance::Accompanies(main) if own.has(main) => later.remove(option),
+                _ => {}
+            }
         }
+
         let replaced = CheckFamily::from_options(&later.options);
         own.options.retain(|name| !CheckFamily::includes(&replaced, name));
         own.annotations.retain(|name, _| !CheckFamily::includes(&replaced, name));
         own.resolved.checks.retain(|check| !replaced.contains(&check.stage.family()));
         own.resolved.checks.append(&mut later.resolved.checks);
         own.resolved.checks.sort_by_key(|check| check.stage);
+
         take_references(own, &mut later);
         own.annotations.extend(later.annotations);
         own.options.overlay(later.options);
@@ -97,7 +106,7 @@ pub(super) fn lost_fields(options: &Options, winner: &Options) -> Vec<String> {
     let families = CheckFamily::from_options(winner);
     let conflicts = options.conflicts(winner);
     let is_lost = |option: &&String| {
-        (conflicts.contains(option) && *option != CUMULATIVE) || CheckFamily::includes(&families, option)
+        (conflicts.contains(option) && !is_cumulative(option)) || CheckFamily::includes(&families, option)
     };
     options.differences(winner).iter().filter(is_lost).map(|option| option_path(option)).collect()
 }
@@ -109,24 +118,17 @@ pub(super) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<Str
     defaults.options.retain(|name| option_role(name).is_none());
     let directives = [&outer.resolved.directives, &inner.resolved.directives].map(Option::as_deref);
     let directives = directives.into_iter().flatten().collect::<Vec<_>>().join("\n");
-    let own = &mut inner.options;
-    let parent = &defaults.options;
-    let mut lost = own.conflicts(parent);
-    lost.retain(|name| match name.as_str() {
-        "max-body-size" => size_limit(parent.max_body_size) < size_limit(own.max_body_size),
-        "bandwidth-limit" => size_limit(parent.bandwidth_limit) < size_limit(own.bandwidth_limit),
-        "access-log" => is_on(parent.access_log),
-        "hsts" => parent.hsts.as_deref() != Some("false"),
-        "https-redirect" | "https-redirect-code" | "https-redirect-port" => {
-            parent.https_redirect == Some(HttpsRedirect::Always)
+
+    let mut lost = Vec::new();
+    for option in inner.options.conflicts(&defaults.options).iter().filter_map(|name| OptionName::find(name)) {
+        if option.inheritance() == Inheritance::Appended {
+            inner.options.append(option.as_str(), &defaults.options);
+        } else if outer_wins(option, &inner.options, &defaults.options) {
+            inner.options.retain(|name| name != option.as_str());
+            lost.push(option.as_str().to_owned());
         }
-        _ => false,
-    });
-    own.retain(|name| !lost.iter().any(|lost_name| lost_name == name));
-    add_edits(own.request_headers.as_mut(), parent.request_headers.as_ref());
-    add_edits(own.response_headers.as_mut(), parent.response_headers.as_ref());
-    add_edits(own.remove_request_headers.as_mut(), parent.remove_request_headers.as_ref());
-    add_edits(own.remove_response_headers.as_mut(), parent.remove_response_headers.as_ref());
+    }
+
     defaults.resolved.auth = None;
     defaults.resolved.checks = std::mem::take(&mut inner.resolved.checks);
     take_references(&mut defaults, inner);
@@ -137,10 +139,16 @@ pub(super) fn inherit(inner: &mut ParsedPolicy, outer: &ParsedPolicy) -> Vec<Str
     lost
 }
 
-/// Appends a parent's header edits, so that they win.
-fn add_edits<T: Clone + PartialEq>(own: Option<&mut Vec<T>>, parent: Option<&Vec<T>>) {
-    if let Some((own, parent)) = own.zip(parent).filter(|(own, parent)| **own != **parent) {
-        own.extend_from_slice(parent);
+/// Returns whether the outer value applies for an option that both objects set.
+fn outer_wins(option: OptionName, inner: &Options, outer: &Options) -> bool {
+    let name = option.as_str();
+    match option.inheritance() {
+        Inheritance::Smallest => size_limit(outer.get(name).as_u64()) < size_limit(inner.get(name).as_u64()),
+        Inheritance::OuterUnlessNeutral => !option.neutral().matches(&outer.get(name)),
+        Inheritance::OuterIfTrue(switch) => outer.get(switch.as_str()) == true,
+        Inheritance::Replaceable | Inheritance::Cumulative | Inheritance::Accompanies(_) | Inheritance::Appended => {
+            false
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use translation::testing::{Translated, translate};
 
+use super::{ParsedPolicy, merge};
 use crate::Routes;
 
 /// Reads the policy `shop/web`, whose only field belongs to `row`.
@@ -166,6 +167,28 @@ fn a_field_has_one_spelling() {
     let read = read("allow-list", &json!({ "form": "networks" }), "allow-list", &json!(["::1"]));
     assert_eq!(read.reasons(), ["InvalidValue"]);
     assert_eq!(read.emitted("_route-policies")[0]["is_closed"], true);
+}
+
+#[test]
+fn an_option_is_inherited_as_it_is_declared() {
+    let policy = |options: Value| -> ParsedPolicy { translation::parse(&json!({ "options": options })).unwrap() };
+    for (option, outer, inner, expected) in [
+        ("retries", json!(1), json!(2), json!(2)),
+        ("bandwidth-limit", json!(1), json!(2), json!(1)),
+        ("bandwidth-limit", json!(0), json!(2), json!(2)),
+        ("access-log", json!(true), json!(false), json!(true)),
+        ("access-log", json!(false), json!(true), json!(true)),
+        ("hsts", json!("max-age=1"), json!("false"), json!("max-age=1")),
+        ("hsts", json!("false"), json!("max-age=1"), json!("max-age=1")),
+        ("https-redirect", json!(true), json!(false), json!(true)),
+        ("https-redirect-port", json!(1), json!(2), json!(2)),
+        ("remove-request-headers", json!(["a"]), json!(["b"]), json!(["b", "a"])),
+        ("deny-list", json!(["::1"]), json!(["::2"]), json!(["::2"])),
+    ] {
+        let mut own = policy(json!({ option: inner }));
+        merge::inherit(&mut own, &policy(json!({ option: outer })));
+        assert_eq!(own.options.get(option), expected, "{option}");
+    }
 }
 
 #[test]
