@@ -26,7 +26,7 @@ pub struct RouteList {
     pub error: Option<String>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ListedRoute {
     /// Empty for any host.
     pub host: String,
@@ -49,23 +49,21 @@ pub struct ListedRoute {
     pub object: Option<ObjectRef>,
     #[serde(skip_deserializing)]
     pub certificate: Option<RouteCertificate>,
-    /// The number by which the plugin refers to the object.
-    #[serde(skip_serializing)]
-    owner: Option<usize>,
     /// The crt-lists and the default certificate of its bind.
     #[serde(skip_serializing)]
     certificates: Vec<String>,
-    /// The number of its map entry, and that of its part within it.
+    /// The number of its map entry, if it has one.
     #[serde(skip_serializing)]
-    position: (usize, usize),
+    entry: usize,
     /// Whether it takes all requests that reach its part.
     #[serde(skip_serializing)]
     is_final: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RouteState {
+    #[default]
     Active,
     /// Requests get 403, because the route's access control cannot be enforced.
     Closed,

@@ -8,6 +8,7 @@ mod changes;
 mod declarations;
 mod exclusions;
 mod file;
+mod input;
 mod line;
 mod listing;
 mod metadata;
@@ -29,7 +30,7 @@ pub(crate) use self::{
     changes::ChangeTracker,
     exclusions::{ExcludedRoutes, is_skipped},
 };
-pub use self::{file::RouteFile, line::RouteLine};
+pub use self::{file::RouteFile, input::InputEntry, line::RouteLine};
 use crate::lookups::Lookups;
 
 /// Builds the route lists of a sequence of renders.

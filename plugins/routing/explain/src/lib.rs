@@ -27,11 +27,11 @@ impl TemplateFilters for Explain {
         "haptic_explain_request" => translating(request::trace): "Finds the routes of a host and path.",
         "haptic_explain_effects" => translating(effects::list): "Lists all that a route does to a request.",
         "haptic_explain_ignored" => direct(ignored::reason): "Returns why an object has no effect.",
-        "haptic_explain_sources" => translating(list::sources): "Names the maps that have routes.",
-        "haptic_explain_routes" => translating(list::routes): "Lists the routes in entries of those maps.",
+        "haptic_explain_sources" => translating(list::rows::sources): "Names the maps that have routes.",
+        "haptic_explain_routes" => translating(list::rows::routes): "Lists the routes in entries of those maps.",
         "haptic_explain_list_sources" => translating(route_list::sources): "Names the inputs of the route list.",
         "haptic_explain_list" => translating(route_list::routes): "Writes the lines of the route list.",
-        "haptic_explain_skipped" => translating(list::skipped::rows): "Lists the hosts that objects name.",
+        "haptic_explain_skipped" => translating(list::skipped::hosts): "Lists the hosts that objects name.",
     };
 
     fn new(_: NoConfig) -> Result<Self, String> {

@@ -1,19 +1,18 @@
-//! Turns the entries of the route maps into the rows of the status page's route list.
+//! Decodes the entries of the route maps into typed routes.
 //!
-//! The plugin host passes all entries of an object together, so that a route with entries in several maps becomes one
-//! row.
+//! The route list adds their effective policy, and the status page their labels and state. The host passes all entries
+//! of an object together, so that a route with entries in several maps is decoded once.
 
 pub(crate) mod entries;
 mod labels;
 pub(crate) mod listeners;
-pub(crate) mod matching;
+pub(crate) mod rows;
 pub(crate) mod skipped;
 pub(crate) mod targets;
 
-use serde::{Deserialize, Serialize, de::IgnoredAny};
-use translation::Translation;
+use route_list::{Backend, Listener, Protocol, Route};
+use serde::Deserialize;
 
-use self::matching::Matching;
 use crate::render::RenderLookups;
 
 pub(crate) const PATH_MAPS: [&str; 4] =
@@ -33,94 +32,39 @@ pub(crate) struct DeclaredEntry {
     pub(crate) map: String,
     pub(crate) key: String,
     pub(crate) value: String,
-    /// The number that the plugin host has given to the entry, and the index of the part within it.
-    position: (usize, usize),
+    /// The number by which a result refers to the entry.
+    pub(crate) number: usize,
     /// Whether an older object has declared the same key, and wins. Only the route list gets such entries.
-    #[serde(default)]
     pub(crate) is_lost: bool,
     /// The fields of the object that `owner_fields` requests. Set only for the route list, on an object's first entry.
-    #[serde(default)]
     pub(crate) object: Option<crate::route_list::OwnerFields>,
 }
 
-#[derive(Serialize)]
-pub(crate) struct RowSources {
-    /// The maps whose entries [`routes`] reads.
-    maps: Vec<&'static str>,
-    /// The routes that are in no map.
-    routes: Vec<RouteRow>,
-}
-
-#[derive(Default, Serialize)]
-pub(crate) struct RouteRow {
-    owner: Option<usize>,
-    /// Empty for any host.
-    pub(crate) host: String,
-    pub(crate) path: String,
-    #[serde(rename = "match")]
-    pub(crate) matching: Matching,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    listener: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) conditions: Vec<String>,
-    state: RouteState,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    policies: Vec<String>,
-    targets: Vec<targets::RowTarget>,
+/// A route with all that its entry determines.
+pub(crate) struct DecodedRoute<'a> {
+    /// The listener, the host, the protocol and the match. The other fields depend on the target.
+    pub(crate) route: Route,
+    pub(crate) targets: Vec<targets::WeightedTarget>,
     /// The crt-lists and the default certificate of its bind, in the order in which HAProxy tries them.
     pub(crate) certificates: Vec<String>,
-    position: (usize, usize),
-    /// Whether it has no tests, so that the later parts of its entry get no requests.
-    is_final: bool,
-    #[serde(skip)]
-    pub(crate) is_grpc: bool,
+    pub(crate) is_passthrough: bool,
+    pub(crate) entry: &'a DeclaredEntry,
+    /// Its own part of the entry's value.
+    pub(crate) value: &'a str,
+    /// The path that the frontend looks up in `closed-paths.map` for its requests.
+    literal_path: String,
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum RouteState {
-    #[default]
-    Active,
-    Closed,
-    /// HAProxy responds with 500 or 503 in place of a backend.
-    Failing,
-    Skipped,
-}
-
-#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<RowSources> {
-    let service = |(frontend, port): (String, u16)| {
-        let name = frontend.strip_prefix("tcp:")?;
-        Some(RouteRow {
-            matching: Matching::Tcp,
-            listener: Some(format!("TCP service {name}, port {port}")),
-            targets: vec![targets::RowTarget::from_backend(&format!("tcp-service:{name}"))],
-            ..RouteRow::default()
-        })
-    };
-    Ok(RowSources {
-        maps: ROUTE_MAPS.into(),
-        routes: RenderLookups(translation).binds("tcp:").into_iter().filter_map(service).collect(),
-    })
-}
-
-pub(crate) fn routes(translation: &mut Translation, entries: Vec<DeclaredEntry>) -> translation::Result<Vec<RouteRow>> {
-    let render = &mut RenderLookups(translation);
-    let maps = targets::OptionalMaps::find(render);
-    let listeners = listeners::find(render, &entries);
-    render.0.wait()?;
-    let mut rows = Vec::new();
-    for object_entries in entries.chunk_by(|a, b| a.owner == b.owner) {
-        for (row, value) in entries::rows(object_entries, &listeners) {
-            rows.extend(targets::complete(render, maps, row, value));
-        }
+/// Returns the routes of the library `tcp`, which are in no map.
+pub(crate) fn tcp_services(render: &mut RenderLookups<'_>) -> Vec<Route> {
+    let mut routes = Vec::new();
+    for (frontend, port) in render.binds("tcp:") {
+        routes.push(Route {
+            backends: vec![Backend { name: frontend.replacen("tcp:", "tcp-service:", 1), ..Backend::default() }],
+            listener: Some(Listener { name: frontend, gateway: String::new(), port: port.to_string() }),
+            protocol: Protocol::Tcp,
+            ..Route::default()
+        });
     }
-    // A gRPC rule for all paths has two candidates: one for gRPC calls, and one for whatever no HTTPRoute takes.
-    let is_fallback_for = |row: &RouteRow, calls: &RouteRow| {
-        (row.owner, row.position.0, &row.targets) == (calls.owner, calls.position.0, &calls.targets)
-            && calls.conditions.split_last() == Some((&"header content-type".to_owned(), &row.conditions[..]))
-    };
-    let is_fallback: Vec<_> =
-        rows.iter().map(|row| row.is_grpc && rows.iter().any(|other| is_fallback_for(row, other))).collect();
-    Ok(rows.into_iter().zip(is_fallback).filter_map(|(row, is_fallback)| (!is_fallback).then_some(row)).collect())
+    routes
 }

@@ -1,4 +1,4 @@
-//! Reads the routes of the route list from the maps.
+//! Derives the routes of the route list from the decoded routes.
 //!
 //! The routes of an object depend only on its own entries and fields, on the [`RouteListSources`], and on the maps that those
 //! name as context. The host therefore reads an object again only if one of them changes.
@@ -6,17 +6,14 @@
 mod policy;
 mod settings;
 
-use ::route_list::{Action, Backend, DeclaredRoute, HttpsUse, Listener, Match, Protocol, Route};
+use ::route_list::{Action, Backend, DeclaredRoute, HttpsUse, Route};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;
 use translation::Translation;
 
 use self::{policy::TargetPolicy, settings::RouteListSettings};
 use crate::{
-    list::{
-        self, CLOSED_PATHS, DeclaredEntry, ROUTES, RouteRow, entries, entries::RouteValue, listeners,
-        matching::Matching, targets,
-    },
+    list::{self, CLOSED_PATHS, DeclaredEntry, DecodedRoute, ROUTES, entries, listeners},
     render::RenderLookups,
 };
 
@@ -62,23 +59,14 @@ struct ObjectReader<'a> {
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<RouteListSources> {
     let render = &mut RenderLookups(translation);
-    let tcp_service = |(frontend, port): (String, u16)| {
-        let name = frontend.strip_prefix("tcp:")?;
-        let route = Route {
-            backends: vec![policy::backend(&format!("tcp-service:{name}"), None)],
-            listener: Some(Listener { name: frontend, gateway: String::new(), port: port.to_string() }),
-            protocol: Protocol::Tcp,
-            ..Route::default()
-        };
-        Some(DeclaredRoute { route, ..DeclaredRoute::default() })
-    };
+    let services = list::tcp_services(render).into_iter();
     let maps = list::ROUTE_MAPS.into_iter().filter(|map| *map != CLOSED_PATHS);
     Ok(RouteListSources {
         maps: maps.chain([REDIRECTS]).collect(),
         context: [[LISTENERS, ROUTES]],
         owner_fields: OWNER_FIELDS,
         settings: RouteListSettings::read(render),
-        routes: render.binds("tcp:").into_iter().filter_map(tcp_service).collect(),
+        routes: services.map(|route| DeclaredRoute { route, ..DeclaredRoute::default() }).collect(),
     })
 }
 
@@ -93,9 +81,8 @@ pub(crate) fn routes(
     for entries in entries.chunk_by(|first, second| first.owner == second.owner) {
         let ingress = entries[0].object.as_ref().filter(|object| object.kind == "Ingress");
         let object = ObjectReader { settings: &settings, entries, ingress };
-        for (row, value) in entries::rows(entries, &listeners) {
-            let socket = value.listener.and_then(|name| listeners[name].socket.as_deref());
-            routes.extend(object.read(render, row, &value, socket));
+        for decoded in entries::decode(render, entries, &listeners) {
+            routes.extend(object.read(render, &decoded));
         }
     }
     Ok(routes)
@@ -104,49 +91,32 @@ pub(crate) fn routes(
 // === impl ObjectReader ===
 
 impl ObjectReader<'_> {
-    /// Returns one route for each policy among the targets of a row. The socket of a Gateway is `NAMESPACE/NAME:PORT`.
-    fn read(
-        &self,
-        render: &mut RenderLookups<'_>,
-        mut row: RouteRow,
-        value: &RouteValue<'_>,
-        socket: Option<&str>,
-    ) -> Vec<DeclaredRoute> {
-        let Some(weighted) = targets::read(render, &mut row, value.text) else { return Vec::new() };
-        let (gateway, port) = socket.and_then(|socket| socket.split_once(':')).unwrap_or_default();
-        let listener =
-            value.listener.map(|name| Listener { name: name.into(), gateway: gateway.into(), port: port.into() });
-        let matching = Match {
-            kind: row.matching.match_type(),
-            path: row.path.clone(),
-            ignore_case: matches!(row.matching, Matching::PathInAnyCase(_)),
-            conditions: row.conditions.clone(),
-        };
-        let is_verified = socket.is_some_and(|socket| self.settings.requires_client_certificate(socket, row.matching));
+    /// Returns one route for each policy among the targets.
+    fn read(&self, render: &mut RenderLookups<'_>, decoded: &DecodedRoute<'_>) -> Vec<DeclaredRoute> {
+        let gateway = decoded.route.listener.as_ref().map_or("", |listener| listener.gateway.as_str());
+        let is_verified = self.settings.requires_client_certificate(decoded);
+
         let mut routes = Vec::new();
-        for (mut policy, backends) in self.group_by_policy(render, &row, &matching, &weighted) {
+        for (mut policy, backends) in self.group_by_policy(render, decoded) {
             if is_verified {
                 policy.require_certificate();
             }
             let TargetPolicy { action, access, limits, rewrites, redirects_to_https } = policy;
             let route = Route {
-                listener: listener.clone(),
                 class: self.class(gateway).to_owned(),
-                host: row.host.clone(),
-                protocol: protocol(&row),
-                matching: matching.clone(),
                 backends,
-                action: if value.is_lost { Action::Conflict } else { action },
+                action: if decoded.entry.is_lost { Action::Conflict } else { action },
                 access,
                 limits,
                 rewrites,
+                ..decoded.route.clone()
             };
             routes.push(DeclaredRoute {
                 route,
-                entry: Some(value.position.0),
-                certificates: row.certificates.clone(),
-                https: self.https_use(&row, value, redirects_to_https),
-                names_secret: self.ingress.is_some_and(|ingress| ingress.names_secret_for(&row.host)),
+                entry: Some(decoded.entry.number),
+                certificates: decoded.certificates.clone(),
+                https: self.https_use(decoded, redirects_to_https),
+                names_secret: self.ingress.is_some_and(|ingress| ingress.names_secret_for(&decoded.route.host)),
             });
         }
         routes
@@ -155,21 +125,12 @@ impl ObjectReader<'_> {
     fn group_by_policy(
         &self,
         render: &mut RenderLookups<'_>,
-        row: &RouteRow,
-        matching: &Match,
-        weighted: &[(Option<u64>, String)],
+        decoded: &DecodedRoute<'_>,
     ) -> Vec<(TargetPolicy, Vec<Backend>)> {
         let mut groups: Vec<(TargetPolicy, Vec<Backend>)> = Vec::new();
-        for (weight, text) in weighted {
-            let target = targets::decode(text).map_or_else(|target| *target, |(target, _)| target);
-            if targets::only_claims_host(row, &target) {
-                continue;
-            }
-            let policy = TargetPolicy::read(render, &self.settings.trusted_peers, matching, &target, text);
-            let mut backends = Vec::new();
-            if policy.action == Action::Forward {
-                backends = policy::backends(&target, weight.filter(|_| weighted.len() > 1));
-            }
+        for target in &decoded.targets {
+            let policy = TargetPolicy::read(render, &self.settings.trusted_peers, &decoded.route.matching, target);
+            let backends = if policy.action == Action::Forward { policy::backends(target) } else { Vec::new() };
             match groups.iter_mut().find(|(known, _)| *known == policy) {
                 Some((_, known)) => known.extend(backends),
                 None => groups.push((policy, backends)),
@@ -186,28 +147,19 @@ impl ObjectReader<'_> {
         }
     }
 
-    fn https_use(&self, row: &RouteRow, value: &RouteValue<'_>, redirects_to_https: Option<bool>) -> HttpsUse {
-        let backend = value.text.split('|').next().unwrap_or_default();
+    fn https_use(&self, decoded: &DecodedRoute<'_>, redirects_to_https: Option<bool>) -> HttpsUse {
+        let backend = decoded.value.split('|').next().unwrap_or_default();
         let redirects_by_default = || {
             let own = self.entries.iter().find(|entry| entry.map == REDIRECTS && entry.key == backend);
             own.map_or(self.settings.https_redirect, |entry| entry.value == "true")
         };
-        match (redirects_to_https, value.listener) {
-            _ if row.matching == Matching::TlsPassthrough => HttpsUse::Passthrough,
+        match (redirects_to_https, &decoded.route.listener) {
+            _ if decoded.is_passthrough => HttpsUse::Passthrough,
             (Some(true), _) => HttpsUse::Redirect,
             (_, Some(_)) => HttpsUse::ByListener,
             (None, None) if redirects_by_default() => HttpsUse::Redirect,
             (_, None) => HttpsUse::Optional,
         }
-    }
-}
-
-fn protocol(row: &RouteRow) -> Protocol {
-    match row.matching {
-        Matching::Tcp => Protocol::Tcp,
-        Matching::Tls | Matching::TlsPassthrough => Protocol::Tls,
-        _ if row.is_grpc => Protocol::Grpc,
-        Matching::Nothing | Matching::Path(_) | Matching::PathInAnyCase(_) | Matching::ClosedPaths => Protocol::Http,
     }
 }
 

@@ -5,15 +5,18 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{Finding, FindingCode, MapEntry, ObjectRef, Origin, Rendered, Severity};
-use haptic_pipeline::lookups::{
-    Lookups, Map,
-    batches::{BatchItem, call_in_batches},
-    field,
+use haptic_model::{FilePath, Finding, FindingCode, ObjectRef, Rendered, Severity};
+use haptic_pipeline::{
+    lookups::{
+        Lookups,
+        batches::{BatchItem, call_in_batches},
+        field,
+    },
+    routes::InputEntry,
 };
 use haptic_store::Object;
 use haptic_util::truncate;
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use crate::{ListedRoute, RouteState, RouteTracer};
@@ -24,29 +27,18 @@ const MAX_TEXT_BYTES: usize = 600;
 pub(super) struct Reader<'a> {
     lookups: Lookups<'a>,
     rendered: &'a Rendered,
-    /// The objects, at the number by which the plugin refers to them.
-    owners: Vec<Option<ObjectRef>>,
-    numbers: HashMap<Option<ObjectRef>, usize>,
     error: Option<String>,
 }
 
 #[derive(Deserialize)]
 struct Sources {
-    maps: Vec<String>,
+    maps: Vec<FilePath>,
     routes: Vec<ListedRoute>,
 }
 
-struct Entry<'a> {
-    owner: usize,
-    map: &'a str,
-    key: &'a str,
-    value: Arc<str>,
-    /// The number of the entry, and that of the part within it.
-    position: (usize, usize),
-}
-
-struct FaultyObject {
-    owner: usize,
+struct FaultyObject<'a> {
+    number: usize,
+    reference: &'a ObjectRef,
     bytes: usize,
     json: Value,
 }
@@ -55,8 +47,7 @@ struct FaultyObject {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(RouteTracer(plugin): &'a RouteTracer, rendered: &'a Rendered) -> Self {
-        let lookups = Lookups::new(plugin, rendered);
-        Self { lookups, rendered, owners: Vec::new(), numbers: HashMap::new(), error: None }
+        Self { lookups: Lookups::new(plugin, rendered), rendered, error: None }
     }
 
     /// Returns the routes, and why any are missing.
@@ -69,13 +60,11 @@ impl<'a> Reader<'a> {
             Ok(sources) => sources,
             Err(error) => return (Vec::new(), Some(error.to_string())),
         };
-        let entries = self.entries(&maps);
-        routes.extend(self.call("haptic_explain_routes", &entries));
-        mark_shadowed(&mut routes);
+        routes.extend(self.declared(&maps));
         let skipped = self.skipped(faulty, findings, &routes);
         routes.extend(skipped);
+
         for route in &mut routes {
-            route.object = route.owner.and_then(|owner| self.owners.get(owner)?.clone());
             for text in [&mut route.host, &mut route.path].into_iter().chain(&mut route.conditions) {
                 *text = truncate(text, MAX_TEXT_BYTES);
             }
@@ -83,32 +72,24 @@ impl<'a> Reader<'a> {
         (routes, self.error)
     }
 
-    /// Returns the entries of the maps by object and key. A joined entry is split into the parts of its objects.
-    fn entries<'m>(&mut self, maps: &'m [String]) -> Vec<Entry<'m>>
-    where
-        'a: 'm,
-    {
-        let rendered = self.rendered;
-        let mut entries = Vec::new();
-        for map in maps {
-            let lines = (1..).zip(Map::find(rendered, map).into_iter().flat_map(|rendered_map| rendered_map.entries));
-            for (line, MapEntry { key, value, .. }) in lines.filter(|(_, entry)| !MapEntry::is_fragment(&entry.key)) {
-                let parts = rendered.owners.as_ref().map(|owners| owners.entry_parts(map, key)).unwrap_or_default();
-                let number = entries.len();
-                let mut add = |part: usize, origin: Option<&Arc<Origin>>, value: &Arc<str>| {
-                    let owner = self.number(origin.and_then(|origin| origin.object.clone()));
-                    entries.push(Entry { owner, map, key, value: value.clone(), position: (number, part) });
-                };
-                if parts.is_empty() {
-                    add(0, rendered.sources.origin(map, line), value);
-                }
-                for (index, part) in parts.iter().enumerate() {
-                    add(index, Some(&part.origin), &part.value);
-                }
+    /// Returns the routes in the maps. Those of one entry are in the order in which HAProxy tries them.
+    fn declared(&mut self, maps: &[FilePath]) -> Vec<ListedRoute> {
+        let mut entries = InputEntry::read_all(maps, self.rendered);
+        let mut routes: Vec<ListedRoute> = self.call("haptic_explain_routes", &entries);
+        entries.sort_by_key(|entry| entry.number);
+        routes.sort_by_key(|route| route.entry);
+
+        let mut final_part = None;
+        for route in &mut routes {
+            let Some(entry) = entries.get(route.entry) else { continue };
+            route.object = entry.object().cloned();
+            if final_part.is_some_and(|part| entry.follows(part)) {
+                route.state = RouteState::Shadowed;
+            } else if route.is_final {
+                final_part = Some(entry);
             }
         }
-        entries.sort_by_key(|entry| (entry.owner, entry.key));
-        entries
+        routes
     }
 
     /// Returns a row for each host that an object with findings names, but for which it has no route.
@@ -118,85 +99,72 @@ impl<'a> Reader<'a> {
         findings: &BTreeMap<ObjectRef, Vec<Finding>>,
         routes: &[ListedRoute],
     ) -> Vec<ListedRoute> {
-        let served: BTreeSet<_> = routes.iter().filter_map(|route| Some((route.owner?, route.host.as_str()))).collect();
-        let served_hosts = |owner: usize| served.range((owner, "")..(owner + 1, "")).map(|(_, host)| *host);
+        let mut served = HashMap::<&ObjectRef, BTreeSet<&str>>::new();
+        for route in routes {
+            if let Some(object) = route.object.as_ref().filter(|object| findings.contains_key(*object)) {
+                served.entry(object).or_default().insert(route.host.as_str());
+            }
+        }
+
         let mut objects = Vec::new();
         for object in faulty {
             let reference = object.reference();
             let own = findings.get(reference).map_or(&[][..], Vec::as_slice);
-            let owner = self.number(Some(reference.clone()));
             let has_error = own.iter().any(|finding| finding.severity == Severity::Error);
             let has_conflict = own.iter().any(|finding| finding.code == FindingCode::RouteConflict);
-            if has_error || has_conflict || served_hosts(owner).next().is_none() {
+            if has_error || has_conflict || !served.contains_key(reference) {
+                let number = objects.len();
                 let annotations = field(object, &["metadata", "annotations"]);
                 let keys: Vec<_> = annotations.as_object().into_iter().flat_map(|all| all.keys()).collect();
                 let kind = &*reference.kind;
                 let spec = field(object, &["spec"]);
                 let json =
-                    json!({ "owner": owner, "kind": kind, "spec": spec, "annotations": keys, "has_error": has_error });
-                objects.push(FaultyObject { owner, bytes: json.to_string().len(), json });
+                    json!({ "owner": number, "kind": kind, "spec": spec, "annotations": keys, "has_error": has_error });
+                objects.push(FaultyObject { number, reference, bytes: json.to_string().len(), json });
             }
         }
-        let mut rows = self.call("haptic_explain_skipped", &objects);
-        rows.retain(|row| {
-            let Some(owner) = row.owner else { return false };
-            // A listener narrows a wildcard, or the lack of a host, to its own name.
-            match row.host.strip_prefix('*').or(row.host.is_empty().then_some("")) {
-                Some(domain) => !served_hosts(owner).any(|host| host.ends_with(domain)),
-                None => !served.contains(&(owner, row.host.as_str())),
+
+        let named: Vec<(usize, Vec<String>)> = self.call("haptic_explain_skipped", &objects);
+        let mut rows = Vec::new();
+        for (number, hosts) in named {
+            let Some(object) = objects.get(number) else { continue };
+            let served = served.entry(object.reference).or_default();
+            for host in hosts.into_iter().filter(|host| !is_served(host, served)) {
+                let object = Some(object.reference.clone());
+                rows.push(ListedRoute { host, object, state: RouteState::Skipped, ..ListedRoute::default() });
             }
-        });
+        }
         rows
     }
 
-    fn call<I: BatchItem>(&mut self, filter: &str, items: &[I]) -> Vec<ListedRoute> {
+    fn call<I: BatchItem, T: DeserializeOwned>(&mut self, filter: &str, items: &[I]) -> Vec<T> {
         let mut record = |item: &I, error| {
-            let object = self.owners[item.owner()].as_ref();
-            let object = object.map_or_else(|| "the configuration".to_owned(), ToString::to_string);
+            let object = item.object().map_or_else(|| "the configuration".to_owned(), ToString::to_string);
             self.error.get_or_insert(format!("cannot read a route of {object}: {error}"));
             Vec::new()
         };
         call_in_batches(items, &mut |batch| self.lookups.call(filter, batch), &mut record)
     }
-
-    fn number(&mut self, object: Option<ObjectRef>) -> usize {
-        *self.numbers.entry(object).or_insert_with_key(|object| {
-            self.owners.push(object.clone());
-            self.owners.len() - 1
-        })
-    }
 }
 
-/// Sorts the parts of each entry as HAProxy tries them, and marks those that follow one without tests.
-fn mark_shadowed(routes: &mut [ListedRoute]) {
-    routes.sort_by_key(|route| route.position);
-    for parts in routes.chunk_by_mut(|a, b| a.position.0 == b.position.0) {
-        let Some(last) = parts.iter().find(|part| part.is_final).map(|part| part.position) else { continue };
-        for part in parts.iter_mut().filter(|part| part.position > last) {
-            part.state = RouteState::Shadowed;
-        }
+fn is_served(host: &str, served: &BTreeSet<&str>) -> bool {
+    // A listener narrows a wildcard, or the lack of a host, to its own name.
+    if host.is_empty() || host.starts_with('*') {
+        let domain = host.strip_prefix('*').unwrap_or_default();
+        return served.iter().any(|name| name.ends_with(domain));
     }
+    served.contains(host)
 }
 
-// === impl BatchItem ===
+// === impl FaultyObject ===
 
-impl BatchItem for Entry<'_> {
+impl BatchItem for FaultyObject<'_> {
     fn owner(&self) -> usize {
-        self.owner
+        self.number
     }
 
-    fn bytes(&self) -> usize {
-        self.key.len() + self.value.len()
-    }
-
-    fn to_json(&self) -> Value {
-        json!([self.owner, self.map, self.key, &*self.value, self.position])
-    }
-}
-
-impl BatchItem for FaultyObject {
-    fn owner(&self) -> usize {
-        self.owner
+    fn object(&self) -> Option<&ObjectRef> {
+        Some(self.reference)
     }
 
     fn bytes(&self) -> usize {

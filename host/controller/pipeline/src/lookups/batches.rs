@@ -1,5 +1,6 @@
 //! Passes many items to a filter of the plugin `explain`, within its limits.
 
+use haptic_model::ObjectRef;
 use haptic_plugin_loader::BuiltinError;
 use serde_json::Value;
 
@@ -11,6 +12,7 @@ const ITEM_BYTES: usize = 100;
 /// An element of a filter's input.
 pub trait BatchItem {
     fn owner(&self) -> usize;
+    fn object(&self) -> Option<&ObjectRef>;
     fn bytes(&self) -> usize;
     fn to_json(&self) -> Value;
 }

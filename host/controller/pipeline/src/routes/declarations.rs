@@ -27,7 +27,8 @@ pub(super) struct Declaration {
     pub(super) is_lost: bool,
 }
 
-pub(super) type Declarations = BTreeSet<(Arc<Owner>, Arc<Declaration>)>;
+pub(super) type OwnedDeclaration = (Arc<Owner>, Arc<Declaration>);
+pub(super) type Declarations = BTreeSet<OwnedDeclaration>;
 
 /// One map of a render.
 #[derive(Clone, Copy)]
@@ -40,18 +41,24 @@ struct RenderedMap<'a> {
 /// An entry with the origin of its line.
 type Line<'a> = (&'a MapEntry, Option<&'a Arc<Origin>>);
 
+/// Returns all declarations of a map, in the order in which HAProxy tries them.
+pub(super) fn read_entries(path: &FilePath, rendered: &Rendered) -> Vec<OwnedDeclaration> {
+    let Some(map) = RenderedMap::find(rendered, path) else { return Vec::new() };
+    map.declarations(map.lines(0..map.entries.len()))
+}
+
 /// Returns the declarations in the lines that only `earlier` has, and those in the lines that only `rendered` has.
 pub(super) fn read_changed_entries(
     path: &FilePath,
     earlier: Option<&Rendered>,
     rendered: &Rendered,
 ) -> (Declarations, Declarations) {
-    let all = |map: Option<RenderedMap<'_>>| map.map(|map| map.declarations(map.lines(0..map.entries.len())));
-    let (before, after) =
-        match (earlier.and_then(|render| RenderedMap::find(render, path)), RenderedMap::find(rendered, path)) {
-            (Some(before), Some(after)) => (before, after),
-            (before, after) => return (all(before).unwrap_or_default(), all(after).unwrap_or_default()),
-        };
+    let before = earlier.and_then(|render| RenderedMap::find(render, path));
+    let (Some(before), Some(after)) = (before, RenderedMap::find(rendered, path)) else {
+        let removed = earlier.into_iter().flat_map(|render| read_entries(path, render));
+        return (removed.collect(), Declarations::from_iter(read_entries(path, rendered)));
+    };
+
     let (start, end) = before.common_ends(after);
     let mut removed: HashMap<&str, Line<'_>> =
         before.lines(start..before.entries.len() - end).map(|line| (&*line.0.key, line)).collect();
@@ -63,7 +70,10 @@ pub(super) fn read_changed_entries(
             added.push(line);
         }
     }
-    (before.declarations(removed.into_values()), after.declarations(added))
+    (
+        Declarations::from_iter(before.declarations(removed.into_values())),
+        Declarations::from_iter(after.declarations(added)),
+    )
 }
 
 /// Returns the declarations whose keys an older object holds.
@@ -123,15 +133,15 @@ impl<'a> RenderedMap<'a> {
         self.entries.range(range.clone()).zip(range.map(origin))
     }
 
-    fn declarations(self, lines: impl IntoIterator<Item = Line<'a>>) -> Declarations {
-        let mut declarations = Declarations::new();
+    fn declarations(self, lines: impl IntoIterator<Item = Line<'a>>) -> Vec<OwnedDeclaration> {
+        let mut declarations = Vec::new();
         for (entry, origin) in lines.into_iter().filter(|(entry, _)| !MapEntry::is_fragment(&entry.key)) {
             let mut add = |origin: Option<&Arc<Origin>>, value: &Arc<str>| {
                 let owner = origin.map(|origin| Owner { object: origin.object.clone(), unit: origin.unit.clone() });
                 let key = Arc::clone(&entry.key);
                 let map = self.path.clone();
                 let value = Arc::clone(value);
-                declarations.insert((
+                declarations.push((
                     Arc::new(owner.unwrap_or_default()),
                     Arc::new(Declaration { key, map, value, is_lost: false }),
                 ));

@@ -15,14 +15,11 @@ use serde_json::{Value, json};
 use super::{
     declarations::{self, Declaration, Declarations, Owner},
     file::{OversizedOwner, RouteFile},
+    input::InputEntry,
     line::RouteLine,
     metadata::{Namespace, ObjectFacts},
 };
-use crate::lookups::{
-    Lookups,
-    batches::{BatchItem, call_in_batches},
-    certificates::Certificates,
-};
+use crate::lookups::{Lookups, batches::call_in_batches, certificates::Certificates};
 
 pub(super) const NAMESPACE_KIND: &str = "Namespace";
 const NAMESPACE_RESOURCE: &str = "namespaces";
@@ -74,17 +71,6 @@ struct OwnerRoutes {
 }
 
 type OwnerSet = BTreeSet<Arc<Owner>>;
-
-/// A declaration in the input of the plugin.
-struct InputEntry<'a> {
-    /// The position among all entries, by which the plugin refers to it.
-    number: usize,
-    owner_number: usize,
-    owner: &'a Arc<Owner>,
-    declaration: Arc<Declaration>,
-    /// Only the first entry of an owner has them.
-    facts: Option<Arc<ObjectFacts>>,
-}
 
 // === impl Listing ===
 
@@ -303,7 +289,7 @@ impl OwnerIndex {
                 entries.push(InputEntry {
                     number: entries.len(),
                     owner_number,
-                    owner,
+                    owner: Arc::clone(owner),
                     declaration,
                     facts: facts.take(),
                 });
@@ -311,7 +297,7 @@ impl OwnerIndex {
         }
         let mut call =
             |batch| lookups.call::<Vec<DeclaredRoute>>("haptic_explain_list", json!([sources.settings, batch]));
-        let mut unreadable = |entry: &InputEntry<'_>, error: BuiltinError| {
+        let mut unreadable = |entry: &InputEntry, error: BuiltinError| {
             let object = entry.owner.object.as_ref().map(ToString::to_string);
             tracing::warn!(%error, object, "a route cannot be read, so the route list has it as unprotected");
             vec![DeclaredRoute { entry: Some(entry.number), ..DeclaredRoute::default() }]
@@ -319,11 +305,11 @@ impl OwnerIndex {
         let owner_limit = options.max_bytes / OWNER_SHARE;
         for route in call_in_batches(&entries, &mut call, &mut unreadable) {
             let Some(entry) = route.entry.and_then(|number| entries.get(number)) else { continue };
-            let Some(routes) = self.owners.get_mut(entry.owner).filter(|routes| routes.bytes <= owner_limit) else {
+            let Some(routes) = self.owners.get_mut(&entry.owner).filter(|routes| routes.bytes <= owner_limit) else {
                 continue;
             };
             let declaration = Some(Arc::clone(&entry.declaration));
-            let line = RouteLine::new(entry.owner, routes.facts.clone(), Arc::new(route), declaration, certificates);
+            let line = RouteLine::new(&entry.owner, routes.facts.clone(), Arc::new(route), declaration, certificates);
             routes.bytes += line.text.len() as u64;
             routes.lines.push(Arc::new(line));
             if routes.bytes > owner_limit {
@@ -354,24 +340,5 @@ impl OwnerIndex {
             });
         }
         oversized
-    }
-}
-
-// === impl InputEntry ===
-
-impl BatchItem for InputEntry<'_> {
-    fn owner(&self) -> usize {
-        self.owner_number
-    }
-
-    fn bytes(&self) -> usize {
-        let field_bytes = self.facts.as_ref().map_or(0, |facts| facts.fields.to_string().len());
-        self.declaration.key.len() + self.declaration.value.len() + field_bytes
-    }
-
-    fn to_json(&self) -> Value {
-        let Declaration { key, map, value, is_lost } = &*self.declaration;
-        let fields = self.facts.as_ref().map(|facts| &facts.fields);
-        json!([self.owner_number, map, &**key, &**value, [self.number, 0], is_lost, fields])
     }
 }

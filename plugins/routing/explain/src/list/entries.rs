@@ -2,52 +2,48 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use route_list::MatchType;
+use route_list::{MatchType, Protocol, Route};
 use route_model::{CLOSED_BACKEND, MOVED_BACKEND, Match, PathType, text};
 
 use super::{
-    CLOSED_PATHS, DeclaredEntry, PATTERNS, ROUTES, RouteRow, TLS_HOSTS, listeners::Listener, matching::Matching,
+    CLOSED_PATHS, DeclaredEntry, DecodedRoute, PATH_MAPS, PATTERNS, ROUTES, TLS_HOSTS, listeners::Listener, targets,
 };
-use crate::list::PATH_MAPS;
+use crate::render::RenderLookups;
 
 const EXACT: &str = PATH_MAPS[0];
 const PREFIX_ITSELF: &str = PATH_MAPS[1];
 const PREFIX: &str = PATH_MAPS[2];
 const HOST_DEFAULT: &str = PATH_MAPS[3];
 
-/// The value of a row's entry, and what the frontend looks up in `closed-paths.map` for its requests.
-pub(crate) struct RouteValue<'a> {
-    pub(crate) text: &'a str,
-    pub(super) literal_path: String,
-    pub(crate) listener: Option<&'a str>,
-    /// The position of its entry.
-    pub(crate) position: (usize, usize),
-    /// Whether an older object has declared the same key, and wins.
-    pub(crate) is_lost: bool,
-}
-
-/// Returns one row for each route in the entries of one object. The rows have no targets yet.
-pub(crate) fn rows<'a>(
+/// Returns the routes in the entries of one object.
+pub(crate) fn decode<'a>(
+    render: &mut RenderLookups<'_>,
     entries: &'a [DeclaredEntry],
     listeners: &BTreeMap<&str, Listener>,
-) -> Vec<(RouteRow, RouteValue<'a>)> {
+) -> Vec<DecodedRoute<'a>> {
     let implied: BTreeSet<_> = entries.iter().flat_map(implied_entries).collect();
     let is_implied =
         |entry: &DeclaredEntry| implied.contains(&(entry.map.clone(), entry.key.clone(), entry.value.clone()));
-    let mut rows = Vec::new();
+
+    let mut routes = Vec::new();
     for entry in entries.iter().filter(|entry| !is_implied(entry)) {
         if entry.map == ROUTES {
-            rows.extend(entry.value.split('^').filter_map(|candidate| listener_row(entry, candidate, listeners)));
+            routes.extend(entry.value.split('^').filter_map(|candidate| listener_route(entry, candidate, listeners)));
         } else if entry.value.split('|').next() != Some(MOVED_BACKEND) {
-            // An entry that passes a path to a Gateway is skipped, because its route has a row on the listener.
-            rows.extend(default_port_row(entry, listeners));
+            // An entry that passes a path to a Gateway is skipped, because its route has an entry on the listener.
+            routes.extend(default_port_route(entry, listeners));
         }
     }
-    rows
+
+    for decoded in &mut routes {
+        decoded.targets = targets::read(render, &mut decoded.route.matching, decoded.value);
+    }
+    routes.retain(|decoded| !decoded.targets.is_empty());
+    routes
 }
 
-/// Returns the map, key and value of the further entries that this entry's route may have. They get no rows of their
-/// own.
+/// Returns the map, key and value of the further entries that this entry's route may have. They are no routes of
+/// their own.
 fn implied_entries(entry: &DeclaredEntry) -> Vec<(String, String, String)> {
     let with = |map: &str, key: &str, value: &str| (map.to_owned(), key.to_owned(), value.to_owned());
     match entry.map.as_str() {
@@ -86,99 +82,102 @@ fn pattern(key: &str) -> Option<(&str, Match)> {
     Some((host, Match { kind, path, ignore_case, tests: Vec::new() }))
 }
 
-fn default_port_row<'a>(
-    entry: &'a DeclaredEntry,
-    listeners: &BTreeMap<&str, Listener>,
-) -> Option<(RouteRow, RouteValue<'a>)> {
-    let split = |key: &'a str| key.split_at(key.find('/').unwrap_or(key.len()));
-    let (host, path) = split(&entry.key);
-    let mut value = RouteValue {
-        text: &entry.value,
-        literal_path: path.to_owned(),
-        listener: None,
-        position: entry.position,
-        is_lost: entry.is_lost,
-    };
-    let row = |host: &str, path: &str, matching| RouteRow {
-        owner: Some(entry.owner),
-        host: host.to_owned(),
-        path: path.to_owned(),
-        matching,
-        certificates: Listener::default_certificates(),
-        ..RouteRow::default()
-    };
-    let row = match entry.map.as_str() {
-        EXACT | PREFIX_ITSELF => row(host, path, Matching::Path(MatchType::Exact)),
-        PREFIX if path.ends_with('/') => row(host, stem(path), Matching::Path(MatchType::Prefix)),
-        PREFIX => row(host, path, Matching::Path(MatchType::Begin)),
+fn default_port_route<'a>(entry: &'a DeclaredEntry, listeners: &BTreeMap<&str, Listener>) -> Option<DecodedRoute<'a>> {
+    let (host, path) = split_host(&entry.key);
+    let mut decoded = match entry.map.as_str() {
+        EXACT | PREFIX_ITSELF => new_route(entry, host, MatchType::Exact, path),
+        PREFIX if path.ends_with('/') => {
+            DecodedRoute { literal_path: path.to_owned(), ..new_route(entry, host, MatchType::Prefix, stem(path)) }
+        }
+        PREFIX => new_route(entry, host, MatchType::Begin, path),
         HOST_DEFAULT => {
-            "/".clone_into(&mut value.literal_path);
-            row(if host == "*" { "" } else { host }, "", Matching::Path(MatchType::Any))
+            let host = if host == "*" { "" } else { host };
+            DecodedRoute { literal_path: "/".to_owned(), ..new_route(entry, host, MatchType::Any, "") }
         }
-        PATTERNS => {
-            let (host, matching) = pattern(&entry.key)?;
-            value.literal_path = matching.lookup().path;
-            let comparison = match matching.kind {
-                PathType::Regex if matching.ignore_case => Matching::PathInAnyCase(MatchType::Regex),
-                PathType::Regex => Matching::Path(MatchType::Regex),
-                PathType::Root => Matching::Path(MatchType::Exact),
-                PathType::Exact => Matching::PathInAnyCase(MatchType::Exact),
-                _ => Matching::PathInAnyCase(MatchType::Begin),
-            };
-            row(host, &matching.path, comparison)
-        }
+        PATTERNS => pattern_route(entry)?,
         TLS_HOSTS if entry.value != "haptic-terminate" => {
-            RouteRow { certificates: Vec::new(), ..row(host, "", Matching::TlsPassthrough) }
+            let mut decoded = new_route(entry, host, MatchType::Any, "");
+            decoded.route.protocol = Protocol::Tls;
+            decoded.is_passthrough = true;
+            return Some(decoded);
         }
         CLOSED_PATHS => {
-            value.text = CLOSED_BACKEND;
             let (_, scope) = entry.key.split_once('|')?;
-            match scope.strip_suffix('|') {
-                Some(name) => listeners.get(name)?.assign_row(row("", "/", Matching::ClosedPaths)),
-                None => row(split(scope).0, split(scope).1, Matching::ClosedPaths),
+            let closed = |(host, path): (&str, &str)| DecodedRoute {
+                value: CLOSED_BACKEND,
+                ..new_route(entry, host, MatchType::Begin, path)
+            };
+            if let Some(name) = scope.strip_suffix('|') {
+                return Some(listeners.get(name)?.attach(closed(("", "/"))));
             }
+            closed(split_host(scope))
         }
         _ => return None,
     };
-    Some((row, value))
+
+    decoded.certificates = Listener::default_certificates();
+    Some(decoded)
 }
 
-fn listener_row<'a>(
+fn pattern_route(entry: &DeclaredEntry) -> Option<DecodedRoute<'_>> {
+    let (host, matching) = pattern(&entry.key)?;
+    let kind = match matching.kind {
+        PathType::Regex => MatchType::Regex,
+        PathType::Root | PathType::Exact => MatchType::Exact,
+        _ => MatchType::Begin,
+    };
+
+    let mut decoded = new_route(entry, host, kind, &matching.path);
+    decoded.route.matching.ignore_case = matching.ignore_case;
+    decoded.literal_path = matching.lookup().path;
+    Some(decoded)
+}
+
+fn listener_route<'a>(
     entry: &'a DeclaredEntry,
     candidate: &'a str,
     listeners: &BTreeMap<&str, Listener>,
-) -> Option<(RouteRow, RouteValue<'a>)> {
+) -> Option<DecodedRoute<'a>> {
     let mut fields = entry.key.splitn(3, '|');
     let name = fields.next()?;
     let host = fields.next()?;
     let path = fields.next()?;
+
     // A hop to another frontend names no route.
-    let route = candidate.split('|').nth(1)?;
-    let (shown, matching) = match path.strip_suffix("/?") {
-        _ if route.starts_with("TCPRoute/") => ("", Matching::Tcp),
-        _ if route.starts_with("TLSRoute/") => ("", Matching::Tls),
-        Some(exact) => (exact, Matching::Path(MatchType::Exact)),
-        None => (stem(path), Matching::Path(MatchType::Prefix)),
+    let protocol = match candidate.split('|').nth(1)?.split_once('/') {
+        Some(("TCPRoute", _)) => Protocol::Tcp,
+        Some(("TLSRoute", _)) => Protocol::Tls,
+        Some(("GRPCRoute", _)) => Protocol::Grpc,
+        _ => Protocol::Http,
     };
-    let row = RouteRow {
-        owner: Some(entry.owner),
-        host: host.to_owned(),
-        path: shown.to_owned(),
-        matching,
-        position: entry.position,
-        is_final: !candidate.starts_with('?')
-            || candidate.split_once('>').is_some_and(|(tests, _)| !tests.contains('&')),
-        is_grpc: route.starts_with("GRPCRoute/"),
-        ..RouteRow::default()
+    let mut decoded = match (protocol, path.strip_suffix("/?")) {
+        (Protocol::Tcp | Protocol::Tls, _) => new_route(entry, host, MatchType::Any, ""),
+        (_, Some(exact)) => new_route(entry, host, MatchType::Exact, exact),
+        (_, None) => new_route(entry, host, MatchType::Prefix, stem(path)),
     };
-    let value = RouteValue {
-        text: candidate,
+
+    decoded.route.protocol = protocol;
+    decoded.value = candidate;
+    path.clone_into(&mut decoded.literal_path);
+    Some(listeners.get(name)?.attach(decoded))
+}
+
+/// Returns an HTTP route without a listener, certificates or targets.
+fn new_route<'a>(entry: &'a DeclaredEntry, host: &str, kind: MatchType, path: &str) -> DecodedRoute<'a> {
+    let matching = route_list::Match { kind, path: path.to_owned(), ..route_list::Match::default() };
+    DecodedRoute {
+        route: Route { host: host.to_owned(), matching, ..Route::default() },
+        targets: Vec::new(),
+        certificates: Vec::new(),
+        is_passthrough: false,
+        entry,
+        value: &entry.value,
         literal_path: path.to_owned(),
-        listener: Some(name),
-        position: entry.position,
-        is_lost: entry.is_lost,
-    };
-    Some((listeners.get(name)?.assign_row(row), value))
+    }
+}
+
+fn split_host(key: &str) -> (&str, &str) {
+    key.split_at(key.find('/').unwrap_or(key.len()))
 }
 
 fn stem(prefix: &str) -> &str {

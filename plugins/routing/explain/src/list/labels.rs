@@ -1,6 +1,6 @@
 //! Names the policies and filters of a target in a word or two. A label never has a value, which may be a credential.
 
-use route_model::{AccessControl, Block, Filters, Policy, Target};
+use route_model::{AccessControl, Block, Target};
 
 use crate::words::printable;
 
@@ -19,98 +19,33 @@ pub(super) fn describe(target: &Target) -> Vec<String> {
     labels
 }
 
-/// Names what a target does besides access control. The patterns list every field, so that none is forgotten.
+/// Names what a target does besides access control.
 fn traffic_labels(target: &Target) -> impl Iterator<Item = &'static str> + use<> {
-    let Policy {
-        guards: _,
-        addresses: _,
-        address_header: _,
-        trusted_proxies: _,
-        basic: _,
-        api_key: _,
-        auth: _,
-        certificate: _,
-        satisfy_any: _,
-        limits: _,
-        bandwidth,
-        server: _,
-        location: _,
-        rules: _,
-        pattern: _,
-        path,
-        replace_path,
-        replace_once: _,
-        preserve_path: _,
-        fixed_response: _,
-        request,
-        response,
-        replace,
-        canary,
-        affinity,
-        hash,
-        mirror,
-        errors,
-        silent: _,
-        variables: _,
-    } = &target.policy;
-    let Filters {
-        plain: _,
-        body,
-        hsts,
-        https,
-        https_port: _,
-        timeout,
-        tunnel,
-        connect,
-        queue,
-        deadline,
-        attempt,
-        retries,
-        backoff: _,
-        codes: _,
-        host,
-        path: new_path,
-        prefix: _,
-        cut,
-        redirect,
-        scheme: _,
-        port: _,
-        request_remove,
-        request_add,
-        response_remove,
-        response_add,
-        cors,
-        cors_pattern,
-        cors_mode: _,
-        cors_methods: _,
-        cors_headers: _,
-        cors_expose: _,
-        cors_credentials: _,
-        cors_max_age: _,
-        mirror: mirrors,
-        nginx: _,
-    } = &target.filters;
-    let rewrites = path.is_some() || new_path.is_some() || host.is_some() || cut.is_some() || !replace_path.is_empty();
-    let edits_request = request_add.is_some() || request_remove.is_some() || !request.is_empty();
+    let Target { policy, filters, .. } = target;
+    let sets_path = policy.path.is_some() || filters.path.is_some() || filters.cut.is_some();
+    let rewrites = sets_path || filters.host.is_some() || !policy.replace_path.is_empty();
+    let edits_request = filters.request_add.is_some() || filters.request_remove.is_some() || !policy.request.is_empty();
     let edits_response =
-        response_add.is_some() || response_remove.is_some() || !response.is_empty() || replace.is_some();
-    let timeouts = [timeout, tunnel, connect, queue, deadline, attempt];
+        filters.response_add.is_some() || filters.response_remove.is_some() || !policy.response.is_empty();
+    let timeouts =
+        [&filters.timeout, &filters.tunnel, &filters.connect, &filters.queue, &filters.deadline, &filters.attempt];
+
     select_labels([
         (target.guard && !target.backend.starts_with("haptic-"), "access rule"),
-        (https.is_some_and(|status| status > 0), "HTTPS redirect"),
-        (hsts.as_ref().is_some_and(|value| value.contains("max-age")), "HSTS"),
-        (redirect.is_some(), "redirect"),
-        (rewrites && redirect.is_none(), "rewrite"),
+        (filters.https.is_some_and(|status| status > 0), "HTTPS redirect"),
+        (filters.hsts.as_ref().is_some_and(|value| value.contains("max-age")), "HSTS"),
+        (filters.redirect.is_some(), "redirect"),
+        (rewrites && filters.redirect.is_none(), "rewrite"),
         (responds(target), "rules"),
-        (edits_request || edits_response, "headers"),
-        (cors.is_some() || cors_pattern.is_some(), "CORS"),
-        (canary.is_some(), "canary"),
-        (affinity.is_some() || hash.is_some(), "affinity"),
-        (mirror.is_some() || mirrors.is_some(), "mirror"),
-        (errors.is_some(), "error pages"),
-        (body.is_some_and(|bytes| bytes > 0), "body limit"),
-        (*bandwidth > 0, "bandwidth limit"),
-        (retries.is_some(), "retries"),
+        (edits_request || edits_response || policy.replace.is_some(), "headers"),
+        (filters.cors.is_some() || filters.cors_pattern.is_some(), "CORS"),
+        (policy.canary.is_some(), "canary"),
+        (policy.affinity.is_some() || policy.hash.is_some(), "affinity"),
+        (policy.mirror.is_some() || filters.mirror.is_some(), "mirror"),
+        (policy.errors.is_some(), "error pages"),
+        (filters.body.is_some_and(|bytes| bytes > 0), "body limit"),
+        (policy.bandwidth > 0, "bandwidth limit"),
+        (filters.retries.is_some(), "retries"),
         (timeouts.iter().any(|timeout| timeout.is_some()), "timeouts"),
     ])
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{CLOSED_PATHS, DeclaredEntry, ROUTES, RouteRow, matching::Matching};
+use route_list::{MatchType, Protocol};
+
+use super::{CLOSED_PATHS, DeclaredEntry, DecodedRoute, ROUTES};
 use crate::render::RenderLookups;
 
 #[derive(Default)]
 pub(crate) struct Listener {
-    /// `NAMESPACE/NAME:PORT`, if the listener belongs to a Gateway.
-    pub(crate) socket: Option<String>,
-    description: String,
+    address: route_list::Listener,
     host: String,
     certificates: Vec<String>,
     is_passthrough: bool,
@@ -35,22 +35,28 @@ impl Listener {
         vec!["ssl/https.crtlist".to_owned(), "ssl/default.pem".to_owned()]
     }
 
-    /// Puts a row on this listener.
-    pub(super) fn assign_row(&self, mut row: RouteRow) -> RouteRow {
-        let covers_listener = row.host.strip_prefix('*').is_some_and(|domain| self.host.ends_with(domain));
-        if row.host.is_empty() || covers_listener {
-            row.host.clone_from(&self.host);
+    /// Puts a route on this listener.
+    pub(super) fn attach<'a>(&self, mut decoded: DecodedRoute<'a>) -> DecodedRoute<'a> {
+        let route = &mut decoded.route;
+        route.listener = Some(self.address.clone());
+        let covers_listener = route.host.strip_prefix('*').is_some_and(|domain| self.host.ends_with(domain));
+        if route.host.is_empty() || covers_listener {
+            route.host.clone_from(&self.host);
         }
         if self.is_passthrough {
-            row.matching = Matching::TlsPassthrough;
+            route.protocol = Protocol::Tls;
+            route.matching.kind = MatchType::Any;
         }
-        RouteRow { listener: Some(self.description.clone()), certificates: self.certificates.clone(), ..row }
+
+        DecodedRoute { certificates: self.certificates.clone(), is_passthrough: self.is_passthrough, ..decoded }
     }
 
     fn find(render: &mut RenderLookups<'_>, name: &str) -> Self {
         let entries = render.with_value("maps/listeners.map", name);
         let (socket, host) = entries.first().and_then(|entry| entry.key.split_once('|')).unwrap_or_default();
-        let mut listener = Self { description: format!("listener {name}"), host: host.to_owned(), ..Self::default() };
+        let mut listener = Self { host: host.to_owned(), ..Self::default() };
+        name.clone_into(&mut listener.address.name);
+
         // The socket of a Gateway is `routes:NAMESPACE/NAME:PORT`, and a suffix names its hop.
         let Some((gateway, rest)) = socket.strip_prefix("routes:").and_then(|address| address.split_once(':')) else {
             return listener;
@@ -67,9 +73,9 @@ impl Listener {
             // A port without TLS has no such files.
             _ => lists("https"),
         };
-        listener.socket = Some(format!("{gateway}:{port}"));
+        gateway.clone_into(&mut listener.address.gateway);
+        port.clone_into(&mut listener.address.port);
         listener.is_passthrough = hop == "sni";
-        listener.description = format!("listener {name}, port {port}");
         listener
     }
 }

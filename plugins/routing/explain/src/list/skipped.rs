@@ -1,10 +1,9 @@
-//! Lists the host names in objects that have findings. The plugin host keeps only the rows of names without a route.
+//! Lists the host names in objects that have findings. The plugin host keeps only the names without a route.
 
 use serde::Deserialize;
 use serde_json::Value;
 use translation::Translation;
 
-use super::{RouteRow, RouteState};
 use crate::words::printable;
 
 const ROUTE_KINDS: [&str; 6] = ["Ingress", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
@@ -21,18 +20,13 @@ pub(crate) struct ObjectWithFindings {
     has_error: bool,
 }
 
+/// Returns the hosts of each object.
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn rows(_: &mut Translation, objects: Vec<ObjectWithFindings>) -> translation::Result<Vec<RouteRow>> {
-    let object_rows = |object: &ObjectWithFindings| {
-        let owner = Some(object.owner);
-        object.hosts().into_iter().map(move |host| RouteRow {
-            owner,
-            host,
-            state: RouteState::Skipped,
-            ..RouteRow::default()
-        })
-    };
-    Ok(objects.iter().flat_map(object_rows).collect())
+pub(crate) fn hosts(
+    _: &mut Translation,
+    objects: Vec<ObjectWithFindings>,
+) -> translation::Result<Vec<(usize, Vec<String>)>> {
+    Ok(objects.iter().map(|object| (object.owner, object.hosts())).collect())
 }
 
 impl ObjectWithFindings {

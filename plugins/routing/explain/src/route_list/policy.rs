@@ -4,7 +4,10 @@ use request_engine::Protection;
 use route_list::{Access, Action, Backend, Limits, LoginMethod, Match, MatchType, Rate, Rewrite};
 use route_model::{AccessControl, Block, CLOSED_BACKEND, Filters, Policy, Rule, Target};
 
-use crate::{list::ROUTES, render::RenderLookups};
+use crate::{
+    list::{ROUTES, targets::WeightedTarget},
+    render::RenderLookups,
+};
 
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
 
@@ -20,13 +23,11 @@ pub(super) struct TargetPolicy {
 }
 
 impl TargetPolicy {
-    /// `text` is the target's text, with its fragments expanded.
     pub(super) fn read(
         render: &mut RenderLookups<'_>,
         trusted_peers: &[String],
         matching: &Match,
-        target: &Target,
-        text: &str,
+        WeightedTarget { target, text, .. }: &WeightedTarget,
     ) -> Self {
         let parameters = text.splitn(3, '|').nth(2).unwrap_or_default();
         let is_literal = !matching.ignore_case && matching.kind != MatchType::Regex;
@@ -58,17 +59,13 @@ impl TargetPolicy {
 }
 
 /// Returns the target's own backend, its canary and its mirrors.
-pub(super) fn backends(target: &Target, weight: Option<u64>) -> Vec<Backend> {
-    let canary = target.policy.canary.as_ref();
-    let rest = canary.map(|canary| canary.total.saturating_sub(canary.weight));
-    let own = backend(&target.backend, weight.or(rest));
-    let canary = canary.map(|canary| backend(&canary.backend, Some(canary.weight)));
-    let mirrors = mirrors(target).map(|name| backend(name, Some(0)));
-    [own].into_iter().chain(canary).chain(mirrors).collect()
+pub(super) fn backends(weighted: &WeightedTarget) -> Vec<Backend> {
+    let mirrors = mirrors(&weighted.target).map(|name| (name, Some(0)));
+    weighted.backends().into_iter().chain(mirrors).map(|(name, weight)| backend(name, weight)).collect()
 }
 
 /// Reads the Service from a name of the form `NAMESPACE_OBJECT_SERVICE_PORT`, which may have a suffix after `:`.
-pub(super) fn backend(name: &str, weight: Option<u64>) -> Backend {
+fn backend(name: &str, weight: Option<u64>) -> Backend {
     let parts: Vec<_> = name.split(':').next().unwrap_or_default().split('_').collect();
     let [namespace, _, service, port] = parts.try_into().unwrap_or([""; 4]);
     Backend { name: name.into(), namespace: namespace.into(), service: service.into(), port: port.into(), weight }
@@ -108,7 +105,7 @@ fn action_from_rules(policy: &Policy) -> Option<Action> {
 }
 
 /// Returns the parts of a request that a target may rewrite. The patterns list every field, so that a new option does
-/// not compile until it is handled here.
+/// not compile until it is handled here. It may also need a label in `list/labels.rs`.
 fn rewrites(target: &Target) -> Vec<Rewrite> {
     let Policy {
         guards: _,

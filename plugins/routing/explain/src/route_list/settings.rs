@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use route_list::Protocol;
 use serde::{Deserialize, Serialize};
 
-use crate::{list::matching::Matching, render::RenderLookups};
+use crate::{list::DecodedRoute, render::RenderLookups};
 
 /// The map in which `_gateway-binds` has `required` or `optional` for each socket that verifies client certificates.
 const CLIENT_VALIDATION: &str = "maps/haptic-client-validation.map";
@@ -50,13 +51,14 @@ impl RouteListSettings {
     }
 
     /// Returns whether the bind of a route requires a client certificate. A port's TLSRoutes have binds of their own.
-    pub(super) fn requires_client_certificate(&self, socket: &str, matching: Matching) -> bool {
-        let suffix = match matching {
-            Matching::TlsPassthrough | Matching::Tcp => return false,
-            Matching::Tls => "/tls",
-            _ => "",
-        };
-        self.verified_sockets.iter().any(|name| name.strip_suffix(suffix) == Some(socket))
+    pub(super) fn requires_client_certificate(&self, decoded: &DecodedRoute<'_>) -> bool {
+        let Some(listener) = &decoded.route.listener else { return false };
+        if decoded.is_passthrough || decoded.route.protocol == Protocol::Tcp || listener.gateway.is_empty() {
+            return false;
+        }
+
+        let suffix = if decoded.route.protocol == Protocol::Tls { "/tls" } else { "" };
+        self.verified_sockets.contains(&format!("{}:{}{suffix}", listener.gateway, listener.port))
     }
 }
 

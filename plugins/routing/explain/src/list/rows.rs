@@ -1,0 +1,253 @@
+//! Derives the rows of the status page from the decoded routes.
+
+use route_list::{Listener, MatchType, Protocol, Route};
+use route_model::{CLOSED_BACKEND, text};
+use serde::{Serialize, de::IgnoredAny};
+use translation::Translation;
+
+use super::{
+    CLOSED_PATHS, DeclaredEntry, DecodedRoute, ROUTE_MAPS, ROUTES, entries, labels, listeners,
+    targets::{NO_ROUTE, WeightedTarget},
+};
+use crate::render::RenderLookups;
+
+const NEARBY: &str = "maps/nearby.map";
+/// The maps in which an Ingress without the library `annotations` has its policies, by the name of its backend.
+const POLICY_MAPS: [(&str, &str); 2] = [("maps/https-redirect.map", "HTTPS redirect"), ("maps/hsts.map", "HSTS")];
+
+#[derive(Serialize)]
+pub(crate) struct RowSources {
+    /// The maps whose entries [`routes`] reads.
+    maps: Vec<&'static str>,
+    /// The routes that are in no map.
+    routes: Vec<RouteRow>,
+}
+
+#[derive(Default, Serialize)]
+pub(crate) struct RouteRow {
+    /// The number of its entry.
+    entry: usize,
+    host: String,
+    path: String,
+    #[serde(rename = "match")]
+    matching: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    listener: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    conditions: Vec<String>,
+    state: RouteState,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    policies: Vec<String>,
+    targets: Vec<RowTarget>,
+    certificates: Vec<String>,
+    /// Whether it has no tests, so that the later parts of its entry get no requests.
+    is_final: bool,
+}
+
+#[derive(Clone, Copy, Default, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum RouteState {
+    #[default]
+    Active,
+    Closed,
+    /// HAProxy responds with 500 or 503 in place of a backend.
+    Failing,
+}
+
+#[derive(Default, Serialize)]
+struct RowTarget {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backend: Option<String>,
+    /// The status with which HAProxy responds in place of a backend.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    weight: Option<u64>,
+    /// The backends for single zones and nodes, which take requests in its place.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    copies: Vec<String>,
+}
+
+/// Which of the rarely used maps have entries. Empty ones are skipped, because each costs a lookup for every route.
+#[derive(Clone, Copy)]
+struct OptionalMaps {
+    closed_paths: bool,
+    nearby: bool,
+    policies: [bool; 2],
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
+pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<RowSources> {
+    let services = super::tcp_services(&mut RenderLookups(translation));
+    Ok(RowSources { maps: ROUTE_MAPS.into(), routes: services.iter().map(RouteRow::from_route).collect() })
+}
+
+pub(crate) fn routes(translation: &mut Translation, entries: Vec<DeclaredEntry>) -> translation::Result<Vec<RouteRow>> {
+    let render = &mut RenderLookups(translation);
+    let maps = OptionalMaps::find(render);
+    let listeners = listeners::find(render, &entries);
+    render.0.wait()?;
+
+    let mut rows = Vec::new();
+    for entries in entries.chunk_by(|first, second| first.owner == second.owner) {
+        let routes = entries::decode(render, entries, &listeners);
+        for decoded in routes.iter().filter(|decoded| !is_grpc_fallback(decoded, &routes)) {
+            rows.push(RouteRow::read(render, maps, decoded));
+        }
+    }
+    Ok(rows)
+}
+
+/// A gRPC rule for all paths has two candidates: one for gRPC calls, and one for whatever no HTTPRoute takes.
+fn is_grpc_fallback(decoded: &DecodedRoute<'_>, routes: &[DecodedRoute<'_>]) -> bool {
+    if decoded.route.protocol != Protocol::Grpc {
+        return false;
+    }
+
+    routes.iter().filter(|calls| calls.entry.key == decoded.entry.key).any(|calls| {
+        let Some((last, rest)) = calls.route.matching.conditions.split_last() else { return false };
+        let backends = decoded.targets.iter().map(WeightedTarget::backends);
+        last == "header content-type"
+            && rest == decoded.route.matching.conditions.as_slice()
+            && calls.targets.iter().map(WeightedTarget::backends).eq(backends)
+    })
+}
+
+// === impl RouteRow ===
+
+impl RouteRow {
+    fn from_route(route: &Route) -> Self {
+        Self {
+            host: route.host.clone(),
+            path: route.matching.path.clone(),
+            matching: describe_match(route),
+            listener: route.listener.as_ref().map(describe_listener),
+            conditions: route.matching.conditions.clone(),
+            targets: route.backends.iter().map(|backend| RowTarget::new(&backend.name, backend.weight)).collect(),
+            ..Self::default()
+        }
+    }
+
+    fn read(render: &mut RenderLookups<'_>, maps: OptionalMaps, decoded: &DecodedRoute<'_>) -> Self {
+        let mut row = Self::from_route(&decoded.route);
+        row.entry = decoded.entry.number;
+        row.certificates.clone_from(&decoded.certificates);
+        let has_tests = decoded.value.starts_with('?')
+            && decoded.value.split_once('>').is_some_and(|(tests, _)| tests.contains('&'));
+        row.is_final = decoded.entry.map == ROUTES && !has_tests;
+        if decoded.is_passthrough {
+            row.matching.push_str(" passthrough");
+        } else if decoded.entry.map == CLOSED_PATHS {
+            row.matching.push_str(", within the namespace");
+        }
+
+        for weighted in &decoded.targets {
+            row.add_policies(render, maps, weighted);
+            row.add_target(weighted, maps.closed_paths && is_under_closed_path(render, decoded, weighted));
+        }
+        row.policies = translation::distinct(row.policies);
+
+        for target in row.targets.iter_mut().filter(|_| maps.nearby) {
+            let copies = target.backend.iter().flat_map(|name| render.starting_with(NEARBY, &format!("{name}|")));
+            target.copies = translation::distinct(copies.map(|entry| entry.value).collect());
+        }
+        row
+    }
+
+    fn add_policies(&mut self, render: &mut RenderLookups<'_>, maps: OptionalMaps, weighted: &WeightedTarget) {
+        if weighted.route_name.is_none() {
+            self.policies.push("unknown settings".to_owned());
+        }
+        self.policies.extend(labels::describe(&weighted.target));
+        for ((map, label), is_used) in POLICY_MAPS.into_iter().zip(maps.policies) {
+            if is_used && render.entry(map, &weighted.target.backend).is_some_and(|entry| entry.value != "false") {
+                self.policies.push(label.to_owned());
+            }
+        }
+    }
+
+    fn add_target(&mut self, weighted: &WeightedTarget, is_closed: bool) {
+        let target = &weighted.target;
+        let (status, state) = match target.backend.as_str() {
+            name if is_closed || name == CLOSED_BACKEND => (Some(403), RouteState::Closed),
+            _ if target.filters.redirect.is_some() => (target.filters.redirect, self.state),
+            "haptic-invalid" => (Some(500), RouteState::Failing),
+            "haptic-unavailable" => (Some(503), RouteState::Failing),
+            NO_ROUTE if labels::responds(target) => return,
+            NO_ROUTE => (Some(404), self.state),
+            _ => (None, self.state),
+        };
+
+        self.state = state;
+        if status.is_some() {
+            self.targets.push(RowTarget { status, weight: weighted.weight, ..RowTarget::default() });
+        } else {
+            self.targets.extend(weighted.backends().into_iter().map(|(name, weight)| RowTarget::new(name, weight)));
+        }
+    }
+}
+
+fn describe_match(route: &Route) -> String {
+    let comparison = match (route.protocol, route.matching.kind) {
+        (Protocol::Tcp, _) => "TCP",
+        (Protocol::Tls, _) => "TLS",
+        (_, MatchType::Exact) => "exact",
+        (_, MatchType::Prefix) => "prefix",
+        (_, MatchType::Begin) => "text prefix",
+        (_, MatchType::Regex) => "regex",
+        (_, MatchType::Any) => "any other path",
+    };
+    if route.matching.ignore_case { format!("{comparison}, any case") } else { comparison.to_owned() }
+}
+
+fn describe_listener(Listener { name, gateway, port }: &Listener) -> String {
+    match name.strip_prefix("tcp:") {
+        Some(service) => format!("TCP service {service}, port {port}"),
+        None if gateway.is_empty() => format!("listener {name}"),
+        None => format!("listener {name}, port {port}"),
+    }
+}
+
+/// Returns whether `routed/10-closed-paths` or `routed/10-closed-routes` denies all requests of the route.
+fn is_under_closed_path(render: &mut RenderLookups<'_>, decoded: &DecodedRoute<'_>, weighted: &WeightedTarget) -> bool {
+    let route = &decoded.route;
+    if matches!(route.protocol, Protocol::Tcp | Protocol::Tls) {
+        return false;
+    }
+
+    let listener = route.listener.as_ref().map(|listener| listener.name.as_str());
+    let path = text::encode_path(&decoded.literal_path);
+    let route_namespace = weighted.route_name.as_deref().unwrap_or_default().split('/').nth(1);
+    let namespaces = weighted.target.backend.split('_').next().into_iter().chain(listener.and(route_namespace));
+    namespaces.filter(|namespace| is_closed_for(render, namespace, listener, &route.host, &path)).count() > 0
+}
+
+fn is_closed_for(
+    render: &mut RenderLookups<'_>,
+    namespace: &str,
+    listener: Option<&str>,
+    host: &str,
+    path: &str,
+) -> bool {
+    let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}{path}"));
+    let scopes = [format!("{host}{path}")].into_iter().chain(wildcard).chain(listener.map(|name| format!("{name}|")));
+    let keys = scopes.map(|scope| format!("{namespace}|{scope}").to_lowercase());
+    render.entry("maps/closed-namespaces.map", namespace).is_some()
+        && keys.flat_map(|key| render.prefixes(CLOSED_PATHS, &key)).count() > 0
+}
+
+impl RowTarget {
+    fn new(backend: &str, weight: Option<u64>) -> Self {
+        Self { backend: Some(backend.to_owned()), weight, ..Self::default() }
+    }
+}
+
+impl OptionalMaps {
+    fn find(render: &mut RenderLookups<'_>) -> Self {
+        Self {
+            closed_paths: render.has_entries(CLOSED_PATHS),
+            nearby: render.has_entries(NEARBY),
+            policies: POLICY_MAPS.map(|(map, _)| render.has_entries(map)),
+        }
+    }
+}
