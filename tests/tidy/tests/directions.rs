@@ -6,12 +6,12 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 36] = [
+const HOST_CRATES: [(&str, &[&str], &str); 37] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
         "haptic-agent-api",
-        &["haptic-model"],
+        &["haptic-model", "haptic-x509"],
         "the messages are a contract between versions and must not depend on the controller or the agent",
     ),
     (
@@ -21,7 +21,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 36] = [
     ),
     (
         "haptic-render",
-        &["haptic-model", "haptic-store"],
+        &["haptic-model", "haptic-store", "haptic-x509"],
         "templates read the store and call plugins through a model trait, so rendering cannot deploy anything",
     ),
     ("haptic-wasm-engine", &[], "the compiler of the built-in plugins is built before all other crates"),
@@ -78,7 +78,11 @@ const HOST_CRATES: [(&str, &[&str], &str); 36] = [
         &["haptic-model", "haptic-request-api", "haptic-request-checks", "haptic-plugin-host"],
         "the request host runs untrusted code, so it has no access to the agent's files or to the cluster",
     ),
-    ("haptic-compare", &[], "the comparison sees both controllers only as a client does, so it favours neither"),
+    (
+        "haptic-compare",
+        &["haptic-x509"],
+        "the comparison sees both controllers only as a client does, so it favours neither",
+    ),
     ("haptic-convert", &["haptic-compare"], "the converter works on the results of renders, and runs none itself"),
     ("haptic-http", &[], "clients and servers of every process share these settings"),
     (
@@ -86,6 +90,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 36] = [
         &["haptic-http"],
         "both the controller and the agent export spans, so the exporter cannot depend on either",
     ),
+    ("haptic-x509", &[], "the controller, the agent and the commands all read certificates"),
     ("haptic-util", &[], "the helpers have no domain knowledge, so that every crate can use them"),
     (
         "haptic-http-sources",
@@ -199,7 +204,15 @@ const HOST_CRATES: [(&str, &[&str], &str); 36] = [
     ),
     (
         "haptic-certificates",
-        &["haptic-model", "haptic-agent-api", "haptic-kubernetes", "haptic-pipeline", "haptic-stages", "haptic-status"],
+        &[
+            "haptic-model",
+            "haptic-agent-api",
+            "haptic-kubernetes",
+            "haptic-pipeline",
+            "haptic-stages",
+            "haptic-status",
+            "haptic-x509",
+        ],
         "certificates are issued regardless of the configuration and of leadership",
     ),
     (

@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use haptic_x509::{CertificateFields, Validity};
 use pem::{EncodeConfig, LineEnding, Pem};
 use rcgen::{KeyPair, PublicKeyData as _};
 use rustls_pki_types::{CertificateDer, UnixTime, pem::PemObject as _};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage};
-use yasna::{ASN1Result, BERReader, tags::TAG_UTCTIME};
 
 /// A certificate and its validity period, in Unix seconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,11 +30,11 @@ const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
 // === impl Certificate ===
 
 impl Certificate {
-    /// Parses a certificate. Returns `None` if `der` is not one.
+    /// Parses a certificate. Returns `None` if `der` is not one, starts before 1970, or ends before it starts.
     pub(crate) fn read(der: CertificateDer<'static>) -> Option<Self> {
         EndEntityCert::try_from(&der).ok()?;
-        let (not_before, not_after) = validity(&der)?;
-        Some(Self { der, not_before, not_after })
+        let Validity { not_before, not_after } = CertificateFields::parse(&der)?.validity()?;
+        (not_before <= not_after).then_some(Self { der, not_before, not_after })
     }
 
     /// Parses the certificates in `pem`, stopping at the first invalid one.
@@ -86,30 +86,6 @@ impl Usage {
             Self::Client => CLIENT_AUTH,
         })
     }
-}
-
-/// Reads the validity period of an X.509 v3 certificate (RFC 5280, section 4.1), which webpki does not expose. Returns
-/// `None` if it starts before 1970 or ends before it starts.
-fn validity(der: &[u8]) -> Option<(u64, u64)> {
-    let elements = |der: &[u8]| yasna::parse_der(der, |reader| reader.collect_sequence_of(read_element)).ok();
-    let fields = elements(elements(der)?.first()?)?;
-    let [_version, _serial, _algorithm, _issuer, validity, ..] = fields.as_slice() else { return None };
-    let times = yasna::parse_der(validity, |reader| reader.collect_sequence_of(read_time)).ok()?;
-    let [not_before, not_after] = times[..] else { return None };
-    (not_before <= not_after).then_some((not_before.try_into().ok()?, not_after.try_into().ok()?))
-}
-
-fn read_element(reader: BERReader<'_, '_>) -> ASN1Result<Vec<u8>> {
-    reader.read_der()
-}
-
-/// Reads a time as Unix seconds. Certificates use `UTCTime` through 2049 and `GeneralizedTime` afterwards.
-fn read_time(reader: BERReader<'_, '_>) -> ASN1Result<i64> {
-    Ok(if reader.lookahead_tag()? == TAG_UTCTIME {
-        reader.read_utctime()?.datetime().unix_timestamp()
-    } else {
-        reader.read_generalized_time()?.datetime().unix_timestamp()
-    })
 }
 
 fn seconds(unix_seconds: u64) -> UnixTime {

@@ -3,6 +3,7 @@
 //! Only definite errors are reported. Whatever depends on the TLS library, such as key sizes and unusual encodings, is
 //! left to `haproxy -c`. No message quotes the PEM text.
 
+use haptic_x509::CertificateFields;
 use pem::Pem;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use rustls_pki_types::CertificateDer;
@@ -59,7 +60,7 @@ pub(crate) fn check_bundle(text: &str) -> Result<(), CertificateError> {
     };
     let own = own.ok_or(CertificateError::DamagedKey)?;
     match certified.first() {
-        Some(leaf) if leaf.contradicts(&own) => Err(CertificateError::KeyMismatch),
+        Some(Some(leaf)) if leaf.contradicts(&own) => Err(CertificateError::KeyMismatch),
         _ => Ok(()),
     }
 }
@@ -88,7 +89,8 @@ pub(crate) fn fingerprint(bundle: &[u8]) -> String {
 /// Returns the key algorithm of the first certificate.
 pub(crate) fn key_algorithm(bundle: &[u8]) -> Option<KeyAlgorithm> {
     let leaf = pem::parse_many(bundle).ok()?.into_iter().find(|block| block.tag() == CERTIFICATE)?;
-    match from_certificate(leaf.contents())?.algorithm.as_slice() {
+    let fields = CertificateFields::parse(leaf.contents())?;
+    match fields.key_algorithm() {
         OID_RSA => Some(KeyAlgorithm::Rsa),
         OID_EC => Some(KeyAlgorithm::Ecdsa),
         _ => None,
@@ -100,21 +102,26 @@ fn blocks(text: &str) -> Result<Vec<Pem>, CertificateError> {
     blocks.ok_or(CertificateError::Encoding)
 }
 
-fn certified_keys(blocks: &[Pem]) -> Result<Vec<PublicKey>, CertificateError> {
+fn certified_keys(blocks: &[Pem]) -> Result<Vec<Option<PublicKey>>, CertificateError> {
     let certificates = blocks.iter().filter(|block| block.tag() == CERTIFICATE);
-    certificates.map(|block| from_certificate(block.contents()).ok_or(CertificateError::DamagedCertificate)).collect()
+    certificates.map(|block| certified_key(block.contents())).collect()
 }
 
-/// Extracts the public key from a certificate (RFC 5280, section 4.1).
-fn from_certificate(der: &[u8]) -> Option<PublicKey> {
-    let certificate = sequence(der)?;
-    let [signed, _algorithm, _signature] = certificate.as_slice() else { return None };
-    let fields = elements(signed)?;
-    let has_version = fields.first()?.tag() == Tag::context(0);
-    let info = elements(fields.get(5 + usize::from(has_version))?)?;
-    let algorithm = oid(info.first()?)?;
-    // A BIT STRING starts with the number of unused bits.
-    let bits = info.get(1)?.value().get(1..)?;
+/// Returns `None` for a complete certificate that is not strict DER, because OpenSSL may accept it.
+fn certified_key(der: &[u8]) -> Result<Option<PublicKey>, CertificateError> {
+    if let Some(fields) = CertificateFields::parse(der) {
+        return from_certificate(&fields).map(Some).ok_or(CertificateError::DamagedCertificate);
+    }
+
+    match sequence(der).as_deref() {
+        Some([_signed, _algorithm, _signature]) => Ok(None),
+        _ => Err(CertificateError::DamagedCertificate),
+    }
+}
+
+fn from_certificate(fields: &CertificateFields<'_>) -> Option<PublicKey> {
+    let algorithm = fields.key_algorithm().to_vec();
+    let bits = fields.public_key();
     let value = match algorithm.as_slice() {
         OID_RSA => Some(magnitude(sequence(bits)?.first()?)),
         OID_EC => Some(x_coordinate(bits)?),

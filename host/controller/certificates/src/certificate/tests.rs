@@ -25,6 +25,6 @@ fn rejects_impossible_validity_periods_and_truncated_certificates() {
     assert_eq!(Certificate::read(issue(1960, 2020).der().clone()), None);
     let der = issue(2020, 2030).der().to_vec();
     for length in 0..der.len() {
-        assert_eq!(validity(&der[..length]), None, "{length} bytes");
+        assert_eq!(Certificate::read(der[..length].to_vec().into()), None, "{length} bytes");
     }
 }

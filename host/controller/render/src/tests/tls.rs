@@ -59,6 +59,17 @@ fn rejects_damaged_certificate_or_key() {
     assert_eq!(check_bundle(&(certificate.replace('M', "!") + &key)), Err(CertificateError::Encoding));
 }
 
+#[test]
+fn leaves_a_certificate_in_ber_to_haproxy() {
+    let (certificate, key) = pair("a.example");
+    let der = pem::parse(certificate).unwrap().into_contents();
+    assert_eq!(der[..2], [0x30, 0x82]);
+
+    let indefinite_length = [&[0x30, 0x80][..], &der[4..], &[0, 0][..]].concat();
+    let certificate = pem::encode(&pem::Pem::new("CERTIFICATE", indefinite_length));
+    assert_eq!(check_bundle(&(certificate + &key)), Ok(()));
+}
+
 const SITE: &str = "{% call try_part() %}\
     {{ crt_list_entry('l', certificate(item.metadata.name, item.crt, item.key, keep_last=true), sni=item.sni) }}\
     {% endcall %}{{ crt_list_file('l') and '' | length }}";

@@ -2,10 +2,7 @@
 
 use std::{fmt, str::FromStr, sync::Arc, time::Duration};
 
-use der::{
-    Decode as _, SliceReader, Tag, Tagged as _,
-    asn1::{AnyRef, GeneralizedTime, UtcTime},
-};
+use haptic_x509::CertificateFields;
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, OtherError, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -193,30 +190,13 @@ pub(super) fn verify_role(certificate: &EndEntityCert<'_>, role: Role, now: Unix
 
 /// Returns the certificate's expiry time.
 pub(super) fn not_after(certificate: &EndEntityCert<'_>) -> Result<UnixTime, webpki::Error> {
-    let (not_before, not_after) = validity(&certificate.der()).map_err(|_| webpki::Error::BadDerTime)?;
-    if not_before > not_after {
+    let der = certificate.der();
+    let fields = CertificateFields::parse(&der).ok_or(webpki::Error::BadDer)?;
+    let validity = fields.validity().ok_or(webpki::Error::BadDerTime)?;
+    if validity.not_before > validity.not_after {
         return Err(webpki::Error::InvalidCertValidity);
     }
-    Ok(UnixTime::since_unix_epoch(not_after))
-}
-
-/// Reads `notBefore` and `notAfter` of a version 3 certificate (RFC 5280, section 4.1).
-fn validity(certificate: &[u8]) -> der::Result<(Duration, Duration)> {
-    let field = |sequence, index| {
-        let mut fields = SliceReader::new(AnyRef::value(sequence))?;
-        for _ in 0..index {
-            AnyRef::decode(&mut fields)?;
-        }
-        AnyRef::decode(&mut fields)
-    };
-    let time = |time: AnyRef<'_>| match time.tag() {
-        Tag::UtcTime => time.decode_as::<UtcTime>().map(|time| time.to_unix_duration()),
-        _ => time.decode_as::<GeneralizedTime>().map(|time| time.to_unix_duration()),
-    };
-    let to_be_signed = field(AnyRef::from_der(certificate)?, 0)?;
-    // The version, serial number, signature algorithm and issuer come first.
-    let validity = field(to_be_signed, 4)?;
-    Ok((time(field(validity, 0)?)?, time(field(validity, 1)?)?))
+    Ok(UnixTime::since_unix_epoch(Duration::from_secs(validity.not_after)))
 }
 
 /// Verifies a certificate without trust anchors and returns the resulting error. webpki checks the certificate's own
