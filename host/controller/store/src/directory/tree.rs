@@ -273,7 +273,7 @@ fn decode(stamp: FileStamp, bytes: Vec<u8>) -> Read {
         Err(error) => Read::Failed {
             stamp: Some(stamp),
             message: error.to_string(),
-            hint: "save the file as UTF-8",
+            hint: "save the file as plain UTF-8 text, with LF or CRLF line ends",
             line: error.line,
         },
     }

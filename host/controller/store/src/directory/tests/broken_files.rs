@@ -28,12 +28,10 @@ fn with_port(name: &str, port: &str) -> String {
 #[test]
 fn encodings_line_endings_and_extension_case_yield_the_same_objects() {
     let json = "\n{\"apiVersion\": \"v1\",\n\"kind\": \"Service\", \"metadata\": {\"name\": \"a\"}}\n";
-    let encodings: [fn(&str) -> Vec<u8>; 5] = [
+    let encodings: [fn(&str) -> Vec<u8>; 3] = [
         |text| text.into(),
         |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        |text| text.chars().map(u32::from).flat_map(u32::to_le_bytes).collect(),
-        |text| text.chars().map(u32::from).flat_map(u32::to_be_bytes).collect(),
     ];
     for (name, text) in [("a.yaml", format!("{}---\n{SECRET}", object("a"))), ("a.json", json.to_owned())] {
         let mut clean = Directory::new();
@@ -41,13 +39,34 @@ fn encodings_line_endings_and_extension_case_yield_the_same_objects() {
         let expected = clean.values();
         assert!(!expected.is_empty());
         for encode in encodings {
-            for (mark, line_end) in [("", "\n"), ("\u{feff}", "\r\n"), ("\u{feff}", "\r"), ("", "\r\r\n")] {
+            for line_end in ["\n", "\r\n", "\r"] {
                 let mut d = Directory::new();
-                let bytes = encode(&format!("{mark}{}", text.replace('\n', line_end)));
+                let bytes = encode(&format!("\u{feff}{}", text.replace('\n', line_end)));
                 fs::write(d.path(&name.to_uppercase()), bytes).unwrap();
-                assert_eq!(d.values(), expected, "{name} {mark:?} {line_end:?}");
+                assert_eq!(d.values(), expected, "{name} {line_end:?}");
             }
         }
+    }
+}
+
+#[test]
+fn unsupported_encodings_are_errors_that_name_the_cause() {
+    let text = object("a");
+    let marked = format!("\u{feff}{text}");
+    let files: [(Vec<u8>, &str); 6] = [
+        (text.encode_utf16().flat_map(u16::to_le_bytes).collect(), "without a byte order mark"),
+        (marked.chars().map(u32::from).flat_map(u32::to_le_bytes).collect(), "UTF-32"),
+        (marked.chars().map(u32::from).flat_map(u32::to_be_bytes).collect(), "UTF-32"),
+        (marked.encode_utf16().flat_map(u16::to_le_bytes).chain([b'a']).collect(), "not UTF-16LE"),
+        (text.replace('\n', "\r\r\n").into(), "CR CR LF"),
+        (format!("{text}\u{1a}").into(), "Ctrl-Z"),
+    ];
+
+    for (bytes, cause) in files {
+        let mut d = Directory::new();
+        fs::write(d.path("a.yaml"), bytes).unwrap();
+        let (objects, findings) = d.scan();
+        assert!(objects.is_empty() && findings[0].contains(cause), "{cause}: {findings:?}");
     }
 }
 
