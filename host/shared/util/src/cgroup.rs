@@ -8,6 +8,8 @@ use std::{
     thread,
 };
 
+const MEMBERSHIPS: &str = "/proc/self/cgroup";
+const MOUNTS: &str = "/proc/self/mountinfo";
 /// cgroup v1 reports "unlimited" as a number near 2^63.
 const UNLIMITED_BYTES: u64 = 1 << 62;
 /// A thread can hold a render, a plugin's instance or a configuration check.
@@ -35,16 +37,29 @@ fn threads_for(limits: Limits, cores: usize) -> usize {
 }
 
 pub fn limits() -> Limits {
-    let read = |path| fs::read_to_string(path).unwrap_or_default();
-    read_limits(&read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))
+    read_limits(&read_or_empty(MEMBERSHIPS), &read_or_empty(MOUNTS))
+}
+
+/// Returns three quarters of the available memory, or `None` if there is no limit.
+///
+/// When a cgroup exceeds its limit, the kernel may kill all of its processes, and in a pod it does. A child process must
+/// hit its own limit first, and leave its parent the memory to receive a result.
+pub fn memory_budget() -> Option<u64> {
+    let available = smallest(&read_or_empty(MEMBERSHIPS), &read_or_empty(MOUNTS), "memory", available_bytes)?;
+    Some(available / 4 * 3)
 }
 
 fn read_limits(memberships: &str, mounts: &str) -> Limits {
-    let smallest = |controller, limit: fn(&Path) -> Option<u64>| {
-        let directories = mounts.lines().filter_map(|mount| directories(mount, memberships, controller)).flatten();
-        directories.filter_map(|directory| limit(&directory)).min()
-    };
-    Limits { memory_bytes: smallest("memory", memory_bytes), cpu_millicores: smallest("cpu", cpu_millicores) }
+    Limits {
+        memory_bytes: smallest(memberships, mounts, "memory", memory_bytes),
+        cpu_millicores: smallest(memberships, mounts, "cpu", cpu_millicores),
+    }
+}
+
+/// Returns the smallest value among this process's cgroup and its ancestors.
+fn smallest(memberships: &str, mounts: &str, controller: &str, read: fn(&Path) -> Option<u64>) -> Option<u64> {
+    let directories = mounts.lines().filter_map(|mount| directories(mount, memberships, controller)).flatten();
+    directories.filter_map(|directory| read(&directory)).min()
 }
 
 /// Returns the directories of this process's cgroup and its ancestors, if `mount` can have `controller`.
@@ -74,6 +89,27 @@ fn memory_bytes(directory: &Path) -> Option<u64> {
     bytes.filter(|bytes| *bytes < UNLIMITED_BYTES)
 }
 
+/// Returns the memory that a cgroup can still use. The page cache counts as free, because the kernel can reclaim it.
+fn available_bytes(directory: &Path) -> Option<u64> {
+    let stat = read_or_empty(directory.join("memory.stat"));
+
+    // In v1, this field includes the limits of ancestors that the container cannot see.
+    let inherited = stat_field(&stat, "hierarchical_memory_limit").filter(|bytes| *bytes < UNLIMITED_BYTES);
+    let limit = memory_bytes(directory).into_iter().chain(inherited).min()?;
+
+    let (usage, page_cache) = match number(directory, "memory.current", 0) {
+        Some(usage) => (usage, ["active_file", "inactive_file"]),
+        None => (number(directory, "memory.usage_in_bytes", 0)?, ["total_active_file", "total_inactive_file"]),
+    };
+    let reclaimable: u64 = page_cache.into_iter().filter_map(|name| stat_field(&stat, name)).sum();
+
+    Some(limit.saturating_sub(usage.saturating_sub(reclaimable)))
+}
+
+fn stat_field(stat: &str, name: &str) -> Option<u64> {
+    stat.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok())
+}
+
 fn cpu_millicores(directory: &Path) -> Option<u64> {
     let quota = number(directory, "cpu.max", 0).or_else(|| number(directory, "cpu.cfs_quota_us", 0))?;
     let period = number(directory, "cpu.max", 1).or_else(|| number(directory, "cpu.cfs_period_us", 0))?;
@@ -85,17 +121,26 @@ fn number(directory: &Path, file: &str, index: usize) -> Option<u64> {
     fs::read_to_string(directory.join(file)).ok()?.split_whitespace().nth(index)?.parse().ok()
 }
 
+fn read_or_empty(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(path).unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn limits_with(files: &[(&str, &str)], memberships: &str, mounts: &str) -> (Option<u64>, Option<u64>) {
+    fn directory_with(files: &[(&str, &str)]) -> tempfile::TempDir {
         let root = tempfile::tempdir().expect("create a directory");
         for (path, content) in files {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().expect("a parent")).expect("create a cgroup");
             fs::write(path, format!("{content}\n")).expect("write a limit");
         }
+        root
+    }
+
+    fn limits_with(files: &[(&str, &str)], memberships: &str, mounts: &str) -> (Option<u64>, Option<u64>) {
+        let root = directory_with(files);
         let limits = read_limits(memberships, &mounts.replace("ROOT", &root.path().to_string_lossy()));
         (limits.memory_bytes, limits.cpu_millicores)
     }
@@ -128,6 +173,27 @@ mod tests {
         };
         assert_eq!(with("4096", "50"), (Some(4096), Some(500)));
         assert_eq!(with("9223372036854771712", "-1"), (None, None));
+    }
+
+    #[test]
+    fn the_page_cache_of_a_v2_group_is_available() {
+        let stat = "anon 300\nfile 500\ninactive_file 150\nactive_file 50";
+        for (limit, available) in [("1000", Some(600)), ("300", Some(0)), ("max", None)] {
+            let group = directory_with(&[("memory.max", limit), ("memory.current", "600"), ("memory.stat", stat)]);
+            assert_eq!(available_bytes(group.path()), available, "{limit}");
+        }
+    }
+
+    #[test]
+    fn a_hidden_ancestor_limits_the_available_memory_of_a_v1_group() {
+        let unlimited = "9223372036854771712";
+        for (limit, inherited, available) in
+            [("1000", "1000", Some(600)), (unlimited, "1000", Some(600)), (unlimited, unlimited, None)]
+        {
+            let stat = format!("active_file 1\nhierarchical_memory_limit {inherited}\ntotal_inactive_file 200");
+            let files = [("memory.limit_in_bytes", limit), ("memory.usage_in_bytes", "600"), ("memory.stat", &stat)];
+            assert_eq!(available_bytes(directory_with(&files).path()), available, "{limit} {inherited}");
+        }
     }
 
     #[test]

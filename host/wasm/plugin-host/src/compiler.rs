@@ -4,7 +4,6 @@
 //! in a child process ([`CompilerProcess`]) that has resource limits and receives only the module. The compiler's
 //! memory is also released when that process exits. Short-lived tools can compile in process.
 
-mod cgroup;
 mod process;
 mod service;
 
@@ -13,7 +12,7 @@ use std::{io, path::PathBuf, time::Duration};
 use thiserror::Error;
 use wasmtime::Engine;
 
-pub use self::{cgroup::memory_budget, process::CompilerProcess, service::compile_for_parent};
+pub use self::{process::CompilerProcess, service::compile_for_parent};
 
 /// The compilation strategy.
 #[derive(Debug, Default)]

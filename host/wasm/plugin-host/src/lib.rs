@@ -57,7 +57,7 @@ pub const RUNTIME: &str = "wasmtime 48.0.8";
 
 pub use cache::CacheError;
 pub use compile_cost::TooCostly;
-pub use compiler::{CompileFailure, CompileLimits, Compiler, CompilerProcess, compile_for_parent, memory_budget};
+pub use compiler::{CompileFailure, CompileLimits, Compiler, CompilerProcess, compile_for_parent};
 pub use deadline::{GUARANTEED_CPU_DIVISOR, thread_cpu_time};
 pub use image::EmbeddedModule;
 pub use inspect::{Inspection, inspect};

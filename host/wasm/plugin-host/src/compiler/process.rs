@@ -25,7 +25,7 @@ use rustix::{
 };
 
 use crate::{
-    compiler::{CompileError, CompileFailure, CompileLimits, cgroup, service::ResponseTag},
+    compiler::{CompileError, CompileFailure, CompileLimits, service::ResponseTag},
     report::printable,
 };
 
@@ -76,7 +76,7 @@ impl CompilerProcess {
 
     pub(super) fn image(&self, component: &[u8]) -> Result<Vec<u8>, CompileError> {
         let _guard = self.compile_lock.lock();
-        let memory_bytes = cgroup::memory_budget()
+        let memory_bytes = haptic_util::cgroup::memory_budget()
             .map_or(self.limits.memory_bytes, |remaining| self.limits.memory_bytes.min(remaining));
         let limits = CompileLimits { memory_bytes, ..self.limits };
         let mut child_io = ChildIo { remaining: component, stdout: Vec::new(), stderr: Vec::new() };
