@@ -1,5 +1,7 @@
 //! Date formatting. Plugins have no clock, so the current time is the request's `now`.
 
+use x509_parser::time::ASN1Time;
+
 const SECONDS_PER_DAY: i64 = 86_400;
 
 /// Returns the number of whole days from `now` until `then`.
@@ -9,17 +11,10 @@ pub(crate) fn days_until(then: i64, now: i64) -> i64 {
 
 /// Formats a Unix time as a UTC date, e.g. `2026-01-31`.
 pub(crate) fn day(seconds: i64) -> String {
-    // Count in 400-year eras from 0000-03-01, so that the leap day is the last day of its year.
-    let days = seconds.div_euclid(SECONDS_PER_DAY) + 719_468;
-    let era = days.div_euclid(146_097);
-    let day_of_era = days.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
-    let year = era * 400 + year_of_era + i64::from(month <= 2);
-    format!("{year:04}-{month:02}-{day:02}")
+    match ASN1Time::from_timestamp(seconds) {
+        Ok(time) => time.to_datetime().date().to_string(),
+        Err(_) => format!("Unix time {seconds}"),
+    }
 }
 
 #[cfg(test)]
