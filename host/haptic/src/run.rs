@@ -1,6 +1,7 @@
 //! `haptic run`, which starts the controller in cluster or standalone mode.
 
 mod cluster;
+mod ignored_class;
 mod lifetimes;
 mod otlp;
 mod standalone;

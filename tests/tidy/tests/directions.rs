@@ -255,7 +255,6 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
             "haptic-haproxy",
             "haptic-agent",
             "haptic-pipeline",
-            "haptic-admin",
         ],
         "every command uses it, so it cannot depend on one",
     ),

@@ -7,24 +7,17 @@ use std::{
     cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
 };
 
-use haptic_admin::overview::Overview;
 use haptic_model::{Finding, FindingCode, ObjectRef, Rendered};
 use haptic_render::Renderer;
 use haptic_store::{Object, Snapshot};
 use haptic_util::truncate;
-use tokio::{task::block_in_place, time::sleep};
-use tokio_util::sync::CancellationToken;
 
 /// The library's names for its watched resources.
 const INGRESSES: &str = "ingresses";
 const CLASSES: &str = "ingressclasses";
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The minimum time between two groups of log lines.
-const QUIET_TIME: Duration = Duration::from_secs(5);
-/// The maximum number of classes in one group of log lines, and of names in one line.
+/// The maximum number of names in a summary.
 const MAX_LISTED: usize = 5;
 /// The maximum number of classes whose verdict is remembered.
 const MAX_VERDICTS: usize = 1024;
@@ -46,7 +39,7 @@ struct IngressClasses {
 
 /// Finds the Ingresses that have become ignored since its last call.
 #[derive(Default)]
-struct IgnoredIngressTracker {
+pub struct IgnoredIngressTracker {
     snapshot: Snapshot,
     classes: Option<IngressClasses>,
     /// Whether the templates serve a class that is not haptic's, as an override of `ingress-classes` may.
@@ -54,8 +47,8 @@ struct IgnoredIngressTracker {
 }
 
 /// The ignored Ingresses of one class.
-struct IgnoredIngresses {
-    objects: Vec<ObjectRef>,
+pub struct IgnoredIngresses {
+    pub objects: Vec<ObjectRef>,
     reason: String,
     hint: String,
 }
@@ -77,32 +70,6 @@ pub fn summaries(renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) 
         .iter()
         .map(IgnoredIngresses::summary)
         .collect()
-}
-
-/// Logs each Ingress once when it becomes ignored, until `stop` is cancelled.
-pub async fn log(overview: Overview, stop: CancellationToken) {
-    let mut tracker = IgnoredIngressTracker::default();
-    let mut interval = POLL_INTERVAL;
-    loop {
-        // The last pass covers a run that is shorter than the interval.
-        let is_last = stop.run_until_cancelled(sleep(interval)).await.is_none();
-        let ignored = block_in_place(|| {
-            overview.explain(|pipeline, _| tracker.update(pipeline.renderer, pipeline.snapshot, pipeline.rendered))
-        });
-        let ignored = ignored.unwrap_or_default();
-        let (listed, others) = ignored.split_at(ignored.len().min(MAX_LISTED));
-        for class in listed {
-            tracing::info!(target: "haptic::ignored_class", "{}", class.summary());
-        }
-        if !others.is_empty() {
-            let ingresses: usize = others.iter().map(|class| class.objects.len()).sum();
-            tracing::info!(target: "haptic::ignored_class", ingresses, classes = others.len(), "more Ingresses are ignored because of their class");
-        }
-        if is_last {
-            return;
-        }
-        interval = if ignored.is_empty() { POLL_INTERVAL } else { QUIET_TIME };
-    }
 }
 
 fn ingress_class(ingress: &Object) -> ClassName {
@@ -129,7 +96,7 @@ fn rendered_objects(rendered: &Rendered) -> BTreeSet<&ObjectRef> {
 
 impl IgnoredIngressTracker {
     /// Visits only the changed Ingresses, unless the IngressClasses have changed or a class appears for the first time.
-    fn update(&mut self, renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) -> Vec<IgnoredIngresses> {
+    pub fn update(&mut self, renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) -> Vec<IgnoredIngresses> {
         let earlier = std::mem::replace(&mut self.snapshot, snapshot.clone());
         let before = std::mem::replace(&mut self.classes, IngressClasses::read(renderer, snapshot));
         let Some(classes) = &self.classes else { return Vec::new() };
@@ -208,7 +175,8 @@ impl IngressClasses {
 // === impl IgnoredIngresses ===
 
 impl IgnoredIngresses {
-    fn summary(&self) -> Finding {
+    /// Returns one warning for the whole class.
+    pub fn summary(&self) -> Finding {
         let listed = haptic_util::join(self.objects.iter().take(MAX_LISTED), ", ");
         let more = match self.objects.len().saturating_sub(MAX_LISTED) {
             0 => String::new(),

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use clap::Args;
 use haptic_admin::{DebugServer, DebugState, Health, MetricsServer, ProbeServer, SharedRegistry};
 use haptic_command::{
-    builtin, ignored_class,
+    builtin,
     offline::{self, HaproxyChoice},
     plugin_host,
 };
@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     certificates::CertificateOptions,
     ports, process_metrics,
-    run::{lifetimes::LifetimeArgs, otlp},
+    run::{ignored_class, lifetimes::LifetimeArgs, otlp},
 };
 
 /// Timeout for connecting to the API server.

@@ -16,7 +16,7 @@ use haptic_agent::{Agent, AgentConfig, AgentMetrics, AgentTask};
 use haptic_command::{
     builtin,
     failure::NegativeResult,
-    ignored_class, input,
+    input,
     logging::{self, LogOptions},
     offline::{self, HaproxyChoice},
     output, plugin_host,
@@ -33,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     agent::{SpanExport, host_command},
     ports, process_metrics,
-    run::{create_private_dir, otlp},
+    run::{create_private_dir, ignored_class, otlp},
 };
 
 /// Time allowed for draining traffic on a graceful shutdown.
