@@ -1,10 +1,12 @@
-//! Generates the table of native annotations, the generated pages in `docs/reference`, and the chart's schema and README.
+//! Generates the table of native annotations, the layout of the request engine's result, the generated pages in
+//! `docs/reference`, and the chart's schema and README.
 //!
 //! The generator reads files and the output of `haptic` commands, and needs no HAProxy. Facts that only a running system
 //! shows are in `docs/reference/src`. The tests in `tests/e2e/tests/standalone/reference` compare those with the product.
 
 pub mod binary;
 mod chart;
+mod engine_result;
 pub mod files;
 pub mod help;
 pub mod libraries;

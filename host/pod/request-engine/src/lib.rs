@@ -22,6 +22,7 @@ mod protection;
 pub mod rates;
 mod request;
 mod response;
+pub mod result_format;
 mod routing;
 mod stages;
 mod target;

@@ -9,7 +9,13 @@
 use bstr::ByteSlice as _;
 use memchr::{memchr_iter, memchr2};
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
-use request_engine::{Action, Decision, HeaderEdits, RouteNeeds, Stage, Variables};
+use request_engine::{
+    Action, Decision, HeaderEdits, RouteNeeds, Stage, Variables,
+    result_format::{
+        BACKEND, DECISION_FIELDS, LATER_VARIABLES, NAMED_HEADERS, REQUEST_FIELDS, RESPONSE_FIELDS, RESPONSE_NAMES,
+        VARIABLES, flag,
+    },
+};
 
 use crate::{
     ModuleSettings, blocks,
@@ -19,25 +25,6 @@ use crate::{
     txn::SHORT_TEXT_BYTES,
 };
 
-/// The positions in `txn.edits` of the blocks after the first, which has the names to remove from the request. A text that
-/// ends before the third block has no edits of the response.
-const REQUEST_FIELDS: usize = 256;
-const RESPONSE_NAMES: usize = 1024;
-const RESPONSE_FIELDS: usize = 1280;
-/// Before HAProxy 3.4, the rules can add only these headers, whose values are the lines of `txn.edits` after the first.
-const NAMED_HEADERS: [&[u8]; 9] = [
-    b"x-request-id",
-    b"x-forwarded-for",
-    b"x-forwarded-proto",
-    b"x-forwarded-host",
-    b"x-forwarded-port",
-    b"x-real-ip",
-    b"x-scheme",
-    b"x-forwarded-scheme",
-    b"x-original-forwarded-for",
-];
-/// The number of fields that [`write_decision`] writes.
-const DECISION_FIELDS: usize = 5;
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
 /// A block without header fields.
 const EMPTY_FIELDS: [u8; 2] = [0, 0];
@@ -138,54 +125,32 @@ fn write_decision(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision
     }
 }
 
-/// Writes the variables, and returns their number. A rule scans the text up to its field, so the long ones come last.
+/// Writes the variables, and returns their number.
 fn write_variables(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision) -> usize {
     let variables = &call.request.variables;
-    let backend = chosen_backend(decision).unwrap_or(&variables.backend);
-    let plain = [
-        &variables.scheme,
-        variables.listener.as_bytes(),
-        &variables.host,
-        variables.route.as_bytes(),
-        backend.as_bytes(),
-        &variables.path,
-        &variables.request_id,
-    ];
-    for value in plain {
-        write_field(text, value);
-    }
-    write_escaped_field(text, &variables.hsts);
-    let mut count = plain.len() + 1;
-    if *call.stages.end() != Stage::Decision {
-        let for_later_calls = [flag(variables.is_from_trusted_proxy), flag(variables.is_moved), &variables.sent_target];
-        for value in for_later_calls {
+    let later = if *call.stages.end() == Stage::Decision { &[][..] } else { &LATER_VARIABLES[..] };
+
+    for variable in VARIABLES.iter().chain(later) {
+        let value = match chosen_backend(decision) {
+            Some(backend) if variable.name == BACKEND => backend.as_bytes(),
+            _ => (variable.read)(variables),
+        };
+        if variable.is_escaped {
+            write_escaped_field(text, value);
+        } else {
             write_field(text, value);
         }
-        write_escaped_field(text, &variables.sent_forwarding);
-        count += for_later_calls.len() + 1;
     }
+
     write_field(text, variables.filters.as_bytes());
-    count + 1
+    VARIABLES.len() + later.len() + 1
 }
 
 /// Returns the variables with their names, for an action to set.
 pub(crate) fn named_variables(variables: &Variables) -> impl Iterator<Item = (&'static str, &[u8])> {
-    let all = [
-        ("req.hop", flag(variables.is_from_trusted_proxy)),
-        ("req.moved", flag(variables.is_moved)),
-        ("txn.scheme", &variables.scheme),
-        ("txn.request_id", &variables.request_id),
-        ("txn.sent_target", &variables.sent_target),
-        ("txn.sent_forwarding", &variables.sent_forwarding),
-        ("txn.host", &variables.host),
-        ("txn.path", &variables.path),
-        ("txn.listener", variables.listener.as_bytes()),
-        ("txn.backend", variables.backend.as_bytes()),
-        ("txn.route", variables.route.as_bytes()),
-        ("txn.filters", variables.filters.as_bytes()),
-        ("txn.hsts", &variables.hsts),
-    ];
-    all.into_iter().filter(|(_, value)| !value.is_empty())
+    let listed = VARIABLES.into_iter().chain(LATER_VARIABLES);
+    let named = listed.map(move |variable| (variable.name, (variable.read)(variables)));
+    named.chain([("txn.filters", variables.filters.as_bytes())]).filter(|(_, value)| !value.is_empty())
 }
 
 /// Returns whether a request has a body, and would cross the hop of `haptic-metered` with HTTP/1.
@@ -214,10 +179,6 @@ pub(crate) fn action_variables(call: &EngineCall<'_>, decision: &Decision, edits
 
 fn chosen_backend(decision: &Decision) -> Option<&str> {
     if let Action::Forward(forward) = &decision.action { forward.backend.as_deref() } else { None }
-}
-
-fn flag(is_set: bool) -> &'static [u8] {
-    if is_set { b"1" } else { b"" }
 }
 
 fn write_field(text: &mut Vec<u8>, value: &[u8]) {
@@ -289,7 +250,7 @@ fn write_named_headers(encoded: &mut Vec<u8>, edits: &HeaderEdits, call: &Engine
     };
     let mut values = [&[][..]; NAMED_HEADERS.len()];
     for (name, value) in blocks::pairs(&edits.added) {
-        match NAMED_HEADERS.iter().position(|known| *known == name) {
+        match NAMED_HEADERS.iter().position(|known| known.as_bytes().eq_ignore_ascii_case(name)) {
             Some(index) if values[index].is_empty() && !value.is_empty() => values[index] = value,
             _ => return false,
         }
