@@ -5,6 +5,7 @@ use minijinja::{
     Environment, Error, Value,
     value::{Kwargs, ValueKind},
 };
+use route_model::text::{encode_path, normalize_path};
 
 use crate::{
     bind, blocks,
@@ -16,7 +17,7 @@ use crate::{
     records::{ConditionalFinding, MapDeclaration},
     server,
     session::{safe, try_with, with},
-    snippet, strings, tls, translate, unit_list, url_path, values,
+    snippet, strings, tls, translate, unit_list, values,
 };
 
 /// The maximum length of a template's message, in characters.
@@ -179,8 +180,8 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("translate", translate::translate);
     env.add_function("try_part", part::try_part);
     env.add_function("on_failure", fallback::on_failure);
-    env.add_function("encode_url_path", url_path::encode_path);
-    env.add_function("normalize_url_path", url_path::normalize_path);
+    env.add_function("encode_url_path", encode_path);
+    env.add_function("normalize_url_path", |path: &str| normalize_path(&encode_path(path)));
 }
 
 fn map_file(name: &str, kwargs: Kwargs) -> Result<Value, Error> {

@@ -51,7 +51,6 @@ mod trace;
 mod translate;
 mod unit;
 mod unit_list;
-mod url_path;
 pub mod usage;
 mod values;
 mod write_access;

@@ -2,6 +2,7 @@
 
 use bstr::ByteSlice as _;
 use percent_encoding::{percent_decode, percent_encode_byte};
+use route_model::text::resolve_segments;
 
 /// Splits a request's target into its path and its query.
 pub(crate) fn split_target(target: &[u8]) -> (&[u8], &[u8]) {
@@ -35,21 +36,10 @@ pub(crate) fn escape_non_ascii(path: &[u8]) -> Vec<u8> {
     encode(path, |byte| !byte.is_ascii())
 }
 
-/// Merges slashes and resolves dot segments.
+/// Merges slashes and resolves dot segments. Text before the first slash, such as the target `*`, is not part of a path.
 pub(crate) fn normalize(path: &[u8]) -> Vec<u8> {
-    let mut normal = Vec::with_capacity(path.len() + 1);
-    normal.push(b'/');
-    for segment in path.split(|byte| *byte == b'/').skip(1) {
-        if !normal.ends_with(b"/") {
-            normal.push(b'/');
-        }
-        match segment {
-            b"." => {}
-            b".." => normal.truncate(normal[..normal.len() - 1].rfind_byte(b'/').unwrap_or(0) + 1),
-            _ => normal.extend(segment),
-        }
-    }
-    normal
+    let start = path.find_byte(b'/').unwrap_or(path.len());
+    resolve_segments(&path[start..])
 }
 
 /// Returns whether any backend could find a `..` segment in the path.

@@ -81,15 +81,23 @@ pub fn decode(text: &str) -> Option<String> {
 /// Returns the path as the `normalize-uri` rules of the library `base` write it.
 pub fn normalize_path(path: &str) -> String {
     let decoded = rewrite_escapes(path, |byte| Some(encode_byte(byte, is_unreserved(byte))));
-    let mut normal = String::new();
-    for segment in decoded.split('/') {
-        if !normal.ends_with('/') {
-            normal.push('/');
+    String::from_utf8_lossy(&resolve_segments(decoded.as_bytes())).into_owned()
+}
+
+/// Merges slashes and resolves dot segments. The result starts with a slash.
+pub fn resolve_segments(path: &[u8]) -> Vec<u8> {
+    let mut normal = Vec::with_capacity(path.len() + 1);
+    for segment in path.split(|byte| *byte == b'/') {
+        if !normal.ends_with(b"/") {
+            normal.push(b'/');
         }
         match segment {
-            "." => {}
-            ".." => normal.truncate(normal[..normal.len() - 1].rfind('/').unwrap_or(0) + 1),
-            _ => normal.push_str(segment),
+            b"." => {}
+            b".." => {
+                let parent_end = normal[..normal.len() - 1].iter().rposition(|byte| *byte == b'/');
+                normal.truncate(parent_end.unwrap_or(0) + 1);
+            }
+            _ => normal.extend_from_slice(segment),
         }
     }
     normal

@@ -41,6 +41,7 @@ mod offline;
 mod order;
 mod own_configuration;
 mod passwords;
+mod path_normalization;
 mod plugin_commands;
 mod product;
 mod properties;
