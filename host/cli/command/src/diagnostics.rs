@@ -17,6 +17,9 @@ use crate::{markdown, output};
 /// A command may read a file or load a plugin twice, for example for both sides of a diff.
 static PRINTED: Mutex<BTreeSet<Finding>> = Mutex::new(BTreeSet::new());
 
+/// Longer lines are not shown, because each finding would repeat the whole of a manifest that has only one line.
+const MAX_EXCERPT_BYTES: usize = 1000;
+
 /// The lines of each manifest that a finding has named. A line that may be confidential is `None`.
 #[derive(Default)]
 struct ManifestLines(HashMap<String, Vec<Option<String>>>);
@@ -81,7 +84,9 @@ impl ManifestLines {
                 .map(|text| public_lines(&text))
                 .unwrap_or_default()
         });
-        lines.get((location.line as usize).checked_sub(1)?)?.as_deref()
+
+        let line = lines.get((location.line as usize).checked_sub(1)?)?;
+        line.as_deref().filter(|line| line.len() <= MAX_EXCERPT_BYTES)
     }
 }
 
@@ -98,6 +103,16 @@ mod tests {
     use haptic_model::FindingCode;
 
     use super::*;
+
+    #[test]
+    fn long_line_has_no_excerpt() {
+        let lines = vec![Some("short".to_owned()), Some("x".repeat(MAX_EXCERPT_BYTES + 1))];
+        let mut manifests = ManifestLines(HashMap::from([("a.json".to_owned(), lines)]));
+        let location = |line| SourceLocation { file: "a.json".into(), line, column: 0 };
+
+        assert_eq!(manifests.line(&location(1)), Some("short"));
+        assert_eq!(manifests.line(&location(2)), None);
+    }
 
     #[test]
     fn any_position_and_text_is_printable() {
