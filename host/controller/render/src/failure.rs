@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use haptic_model::{Finding, FindingCode, ObjectRef};
+use haptic_model::{Finding, FindingCode, FindingReference, ObjectRef};
 use minijinja::{Error, ErrorKind};
 
 use crate::compile::{FUEL, Names};
@@ -27,28 +27,38 @@ pub(crate) struct Cause {
     pub(crate) reason: Option<Arc<str>>,
     pub(crate) message: String,
     pub(crate) hint: Option<String>,
+    pub(crate) field: Option<Arc<str>>,
+    pub(crate) reference: Option<Arc<FindingReference>>,
+    pub(crate) detail: Option<Arc<str>>,
 }
 
 // === impl Cause ===
 
 impl Cause {
     pub(crate) fn data(code: FindingCode, message: impl Into<String>) -> Self {
-        Self { fault: Fault::Data, code, reason: None, message: message.into(), hint: None }
+        Self::from_finding(Fault::Data, Finding::error(code, message))
     }
 
     pub(crate) fn system(code: FindingCode, message: impl Into<String>) -> Self {
-        Self { fault: Fault::System, code, reason: None, message: message.into(), hint: None }
+        Self::from_finding(Fault::System, Finding::error(code, message))
     }
 
     pub(crate) fn quarantined(finding: &Finding) -> Self {
-        let Finding { code, reason, message, hint, .. } = finding.clone();
-        Self { fault: Fault::Quarantine, code, reason, message, hint }
+        Self::from_finding(Fault::Quarantine, finding.clone())
+    }
+
+    pub(crate) fn from_finding(fault: Fault, finding: Finding) -> Self {
+        let Finding { code, reason, message, hint, field, reference, detail, .. } = finding;
+        Self { fault, code, reason, message, hint, field, reference, detail }
     }
 
     pub(crate) fn finding(&self) -> Finding {
         Finding {
             reason: self.reason.clone(),
             hint: self.hint.clone(),
+            field: self.field.clone(),
+            reference: self.reference.clone(),
+            detail: self.detail.clone(),
             ..Finding::error(self.code, self.message.clone())
         }
     }
@@ -113,29 +123,31 @@ pub(crate) fn is_out_of_fuel(error: &Error) -> bool {
 /// Converts an error into a finding. Never includes the template's variables, which may be secrets.
 pub(crate) fn finding(names: &Names, error: &Error, object: Option<ObjectRef>) -> Finding {
     let inner = innermost(error);
-    let cause = cause(error);
-    let (code, message, hint) = match cause {
-        Some(cause) => (cause.code, cause.message.clone(), cause.hint.clone()),
-        None if is_out_of_fuel(error) => {
-            let message = format!(
-                "out of fuel: the template exceeds the limit of {FUEL} instructions or {} MB of text",
-                FUEL * 64 / 1_000_000
-            );
-            (FindingCode::TemplateFailed, message, hint_for(inner.kind()).map(str::to_owned))
-        }
-        None => {
-            let detail = inner.detail().map_or_else(|| inner.kind().to_string(), |d| format!("{}: {d}", inner.kind()));
-            (FindingCode::TemplateFailed, detail, hint_for(inner.kind()).map(str::to_owned))
-        }
+    let mut finding = match cause(error) {
+        Some(cause) => cause.finding(),
+        None => engine_finding(inner),
     };
-    let mut finding = Finding::error(code, message).about(object);
-    finding.hint = hint;
-    finding.reason = cause.and_then(|cause| cause.reason.clone());
+    finding.object = object;
+
     if let Some(name) = inner.name().or_else(|| error.name()) {
         let line = inner.line().or_else(|| error.line()).unwrap_or(0);
         finding = finding.at(names.display(name), u32::try_from(line).unwrap_or(0), 0);
     }
     finding
+}
+
+/// Describes an error that the template engine itself has raised.
+fn engine_finding(error: &Error) -> Finding {
+    let kind = error.kind();
+    let message = match error.detail() {
+        _ if kind == ErrorKind::OutOfFuel => format!(
+            "out of fuel: the template exceeds the limit of {FUEL} instructions or {} MB of text",
+            FUEL * 64 / 1_000_000
+        ),
+        Some(detail) => format!("{kind}: {detail}"),
+        None => kind.to_string(),
+    };
+    Finding { hint: hint_for(kind).map(str::to_owned), ..Finding::error(FindingCode::TemplateFailed, message) }
 }
 
 fn hint_for(kind: ErrorKind) -> Option<&'static str> {

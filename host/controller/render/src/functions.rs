@@ -1,6 +1,8 @@
 //! Registers all template functions, and implements those for files, maps and findings.
 
-use haptic_model::{Digest, File, FileKind, FilePath, Finding, FindingCode, Severity};
+use std::sync::Arc;
+
+use haptic_model::{Digest, File, FileKind, FilePath, Finding, FindingCode, FindingReference, ObjectRef, Severity};
 use minijinja::{
     Environment, Error, Value,
     value::{Kwargs, ValueKind},
@@ -10,7 +12,7 @@ use route_model::text::{encode_path, normalize_path};
 use crate::{
     bind, blocks,
     builtins::lists,
-    failure::Cause,
+    failure::{Cause, Fault},
     fallback, macro_result,
     map_entry::map_entry,
     part,
@@ -72,7 +74,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "emitted_anywhere(collection): returns whether anything emits into the collection, even later in the render",
     ),
     ("encode_url_path", "encode_url_path(path): percent-encodes non-ASCII characters"),
-    ("fail", "fail(message, reason=, hint=): skips the enclosing part or unit with this message"),
+    (
+        "fail",
+        "fail(message, reason=, hint=, field=, reference=, detail=): skips the enclosing part or unit with this message",
+    ),
     (
         "file",
         "file(name, content, reload_on_change=true, sensitive=false): declares a general file and returns its path",
@@ -139,11 +144,11 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ),
     (
         "try_part",
-        "{% call try_part(field=, severity=\"error\", only=) %}…{% endcall %}: an error in the body skips only the body; with `only=\"rejection\"`, that holds only if HAProxy or a validator rejects what it declares",
+        "{% call try_part(field=, at=, severity=\"error\", only=) %}…{% endcall %}: an error in the body skips only the body; with `only=\"rejection\"`, that holds only if HAProxy or a validator rejects what it declares",
     ),
     (
         "warn",
-        "warn(message, reason=, hint=, severity=\"warning\", while_entry=none): reports a finding about the unit's object",
+        "warn(message, reason=, hint=, field=, reference=, detail=, severity=\"warning\", while_entry=none): reports a finding about the unit's object",
     ),
 ];
 
@@ -204,8 +209,8 @@ fn file(name: &str, content: &str, kwargs: Kwargs) -> Result<Value, Error> {
 }
 
 fn fail(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
-    let Finding { code, reason, message, hint, .. } = finding(message, &kwargs, FindingCode::InvalidValue)?;
-    Err(Cause { reason, hint, ..Cause::data(code, message) }.into())
+    let finding = finding(message, &kwargs, FindingCode::InvalidValue)?;
+    Err(Cause::from_finding(Fault::Data, finding).into())
 }
 
 fn warn(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
@@ -254,7 +259,11 @@ pub(crate) fn excerpt(message: &str) -> String {
 fn finding(message: &str, kwargs: &Kwargs, default: FindingCode) -> Result<Finding, Error> {
     let reason: Option<String> = kwargs.get("reason")?;
     let hint: Option<String> = kwargs.get("hint")?;
+    let field = field_path(kwargs, "field")?;
+    let reference = reference(kwargs)?;
+    let detail = detail(kwargs)?;
     kwargs.assert_all_used()?;
+
     let code = match reason.as_deref() {
         None => default,
         Some("UnresolvedReference") => FindingCode::UnresolvedReference,
@@ -267,7 +276,42 @@ fn finding(message: &str, kwargs: &Kwargs, default: FindingCode) -> Result<Findi
         }
     };
     let reason = reason.filter(|reason| reason != code.label()).map(Into::into);
-    Ok(Finding { reason, hint, ..Finding::warning(code, excerpt(message)) })
+    Ok(Finding { reason, hint, field, reference, detail, ..Finding::warning(code, excerpt(message)) })
+}
+
+/// Reads an argument with the path of a field. An invalid path is not an error, because it can contain an object's keys.
+pub(crate) fn field_path(kwargs: &Kwargs, name: &str) -> Result<Option<Arc<str>>, Error> {
+    let path: Option<String> = kwargs.get(name)?;
+    Ok(path.map(|path| excerpt(&path).into()))
+}
+
+fn reference(kwargs: &Kwargs) -> Result<Option<Arc<FindingReference>>, Error> {
+    let Some(given) = kwargs.get::<Option<Value>>("reference")? else { return Ok(None) };
+    let (Some(kind), Some(name)) = (attribute_text(&given, "kind"), attribute_text(&given, "name")) else {
+        let message = "`reference` must have a `kind` and a `name`";
+        return Err(Cause::data(FindingCode::TemplateFailed, message).into());
+    };
+
+    let namespace = attribute_text(&given, "namespace").unwrap_or_default();
+    let object = ObjectRef::new(&kind, &namespace, &name);
+    Ok(Some(Arc::new(FindingReference { object, port: attribute_text(&given, "port") })))
+}
+
+fn attribute_text(map: &Value, name: &str) -> Option<String> {
+    let value = map.get_attr(name).ok()?;
+    if value.is_undefined() || value.is_none() {
+        return None;
+    }
+    Some(excerpt(&value.to_string()))
+}
+
+fn detail(kwargs: &Kwargs) -> Result<Option<Arc<str>>, Error> {
+    let Some(detail) = kwargs.get::<Option<String>>("detail")? else { return Ok(None) };
+    if !is_reason(&detail) {
+        let message = format!("`{}` is not a detail: use a CamelCase word such as NotFound", excerpt(&detail));
+        return Err(Cause::usage(message).into());
+    }
+    Ok(Some(detail.into()))
 }
 
 fn is_reason(text: &str) -> bool {

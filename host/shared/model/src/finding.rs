@@ -2,7 +2,7 @@ use std::{fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use crate::ObjectRef;
+use crate::{ObjectRef, field_segments};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -36,6 +36,24 @@ pub struct Finding {
     /// The position in a template, rendered file or manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<SourceLocation>,
+    /// The path of the field in `object`, in the syntax of [`field_segments`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub field: Option<Arc<str>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reference: Option<Arc<FindingReference>>,
+    /// A CamelCase word that distinguishes findings with the same reason, such as `NotFound`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<Arc<str>>,
+}
+
+/// The other object that a finding is about, such as a missing Service or the winner of a conflict.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FindingReference {
+    #[serde(flatten)]
+    pub object: ObjectRef,
+    /// The name or the number of a Service's port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<String>,
 }
 
 /// The kind of a finding, in CamelCase like the reasons of Kubernetes events and conditions.
@@ -137,12 +155,44 @@ impl Finding {
     }
 
     fn new(severity: Severity, code: FindingCode, message: impl Into<String>) -> Self {
-        Self { severity, code, reason: None, message: message.into(), hint: None, object: None, location: None }
+        Self {
+            severity,
+            code,
+            reason: None,
+            message: message.into(),
+            hint: None,
+            object: None,
+            location: None,
+            field: None,
+            reference: None,
+            detail: None,
+        }
     }
 
     /// Returns the reason for an Event: the template's own, or else the code.
     pub fn reason(&self) -> &str {
         self.reason.as_deref().unwrap_or(self.code.label())
+    }
+
+    /// Returns the names and list indexes in `field`. The list is empty without a valid path.
+    pub fn field_segments(&self) -> Vec<&str> {
+        self.field.as_deref().and_then(field_segments).unwrap_or_default()
+    }
+
+    /// Returns the referenced object, if it has this kind.
+    pub fn referenced(&self, kind: &str) -> Option<&ObjectRef> {
+        let object = &self.reference.as_ref()?.object;
+        if *object.kind == *kind { Some(object) } else { None }
+    }
+
+    pub fn has_detail(&self, detail: &str) -> bool {
+        self.detail.as_deref() == Some(detail)
+    }
+
+    #[must_use]
+    pub fn referring_to(mut self, object: Option<ObjectRef>) -> Self {
+        self.reference = object.map(|object| Arc::new(FindingReference { object, port: None }));
+        self
     }
 
     #[must_use]

@@ -234,7 +234,8 @@ impl<'a> ClaimResolution<'a> {
                 "the certificate for host `{name}` is already set by {owner} ({}), so {} is not used for it",
                 host_owner.settings.certificate, claim.certificate
             );
-            self.findings.push(conflict(None, message).about(claimant.object()));
+            let finding = conflict(None, message).referring_to(host_owner.claimant.object());
+            self.findings.push(finding.about(claimant.object()));
         }
     }
 }

@@ -267,12 +267,13 @@ impl KeyClaim {
                 );
                 Some(
                     Finding::error(FindingCode::RouteConflict, message)
+                        .referring_to(first_claim.origin.object.clone())
                         .hint("use the same `join` in all claims of a key"),
                 )
             }
             Some(first_claim) if join.is_none() && first_claim.claim.value != *value => {
                 let message = format!("{} is already taken by {}", self.entry_name(), first_claim.claimant());
-                Some(crate::assemble::conflict(None, message))
+                Some(crate::assemble::conflict(None, message).referring_to(first_claim.origin.object.clone()))
             }
             _ if join.is_some() && joined_length.is_some_and(|length| length > limit) => {
                 let message =
