@@ -71,7 +71,10 @@ pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInp
     }
     if spec.default_scope == "All" {
         let hint = "name the Gateway in the parentRefs of its routes";
-        translation.warn(&Finding::warning(Reason::UnsupportedValue, "spec.defaultScope has no effect", hint));
+        translation.warn(
+            &Finding::warning(Reason::UnsupportedValue, "spec.defaultScope has no effect", hint)
+                .at("spec.defaultScope"),
+        );
     }
     if gateway.problem.is_none() {
         let owner = ListenerOwner::from_gateway(&metadata);

@@ -48,9 +48,22 @@ impl Conditions {
         problem: Option<&Problem>,
         subject: &str,
     ) {
+        self.report_at(translation, kind, problem, subject, None);
+    }
+
+    /// Like [`Self::report`], for a problem in a known field.
+    pub(crate) fn report_at(
+        &mut self,
+        translation: &mut Translation,
+        kind: &str,
+        problem: Option<&Problem>,
+        subject: &str,
+        field: Option<&str>,
+    ) {
         self.add(kind, problem);
         if let Some(Problem(reason, message)) = problem {
-            translation.warn(&Finding::warning(*reason, [subject, message].concat(), "").error_if(kind == ACCEPTED));
+            let finding = Finding::warning(*reason, [subject, message].concat(), "").error_if(kind == ACCEPTED);
+            translation.warn(&finding.at_optional(field.map(str::to_owned)));
         }
     }
 

@@ -118,13 +118,16 @@ pub(crate) fn write_policy_status(translation: &mut Translation, input: GatewayI
             let message = format!("HAProxy verifies only the name that it sends: {limitation}");
             conditions.push(ACCEPTED, "True", json!(ACCEPTED), &message);
             let hint = "set hostname to a name in the certificate, and remove subjectAltNames";
-            translation.warn(&Finding::warning(Reason::UnsupportedValue, message, hint));
+            translation
+                .warn(&Finding::warning(Reason::UnsupportedValue, message, hint).at("spec.validation.subjectAltNames"));
         }
         (problem, _) => conditions.report(translation, ACCEPTED, problem.as_ref(), ""),
     }
     conditions.report(translation, RESOLVED_REFS, policy.unresolved.as_ref(), "");
     if is_set(&input.item["spec"]["options"]) {
-        translation.warn(&Finding::warning(Reason::UnsupportedValue, "spec.options has no effect", "remove it"));
+        translation.warn(
+            &Finding::warning(Reason::UnsupportedValue, "spec.options has no effect", "remove it").at("spec.options"),
+        );
     }
     for (namespace, name) in gateways.iter().take(MAX_ANCESTORS).filter_map(|gateway| gateway.split_once('/')) {
         let gateway = json!({ "group": GROUP, "kind": "Gateway", "namespace": namespace, "name": name });

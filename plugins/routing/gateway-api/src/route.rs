@@ -18,7 +18,7 @@ use route_model::{CLOSED_BACKEND, Match, Operator, Subject, Target, Test};
 use serde::Serialize;
 use serde_json::{Value, json};
 use translation::{
-    Metadata, Result, Stop, Translation, non_empty,
+    Finding, Metadata, Result, Stop, Translation, non_empty,
     policies::{Attached, attached, report_use},
 };
 
@@ -200,9 +200,9 @@ impl RouteScope<'_> {
                 translated.invalid_matches.first().filter(|_| self.is_closed() || translated.is_restricted)
             {
                 let hint = "fix the match; until then the namespace's routes for these hosts are closed";
-                return Err(Stop::invalid(error.clone(), hint));
+                return Err(Stop::Failed(Finding::invalid(error.clone(), hint).at(format!("{field}.matches"))));
             }
-            problems.add(&translated, self.is_closed());
+            problems.add(&field, &translated, self.is_closed());
             self.publish_shared(translation, &translated);
             let TranslatedRule { matches, targets: mut by_match, .. } = translated;
             if by_match.len() == 1 {

@@ -94,12 +94,19 @@ fn listener_statuses(
     rejection: Option<&Problem>,
 ) -> Result<Vec<Value>> {
     let mut statuses = Vec::new();
-    for report in reports {
+    for (index, report) in reports.iter().enumerate() {
+        let field = format!("spec.listeners[{index}]");
         let ListenerReport { name, id, kinds, valid, conflict, rejected, unresolved, overlap, .. } = report;
         let mut conditions = Conditions::default();
         for (kind, problem) in [(ACCEPTED, rejected), (RESOLVED_REFS, unresolved)] {
             match rejection {
-                None => conditions.report(translation, kind, problem.as_ref(), &format!("listener {name}: ")),
+                None => conditions.report_at(
+                    translation,
+                    kind,
+                    problem.as_ref(),
+                    &format!("listener {name}: "),
+                    Some(&field),
+                ),
                 Some(_) => conditions.add(kind, problem.as_ref()),
             }
         }

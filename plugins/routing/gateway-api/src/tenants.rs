@@ -93,7 +93,7 @@ pub(crate) fn may_serve(
     };
     let subject = if name.is_empty() { "a route without a host name".to_owned() } else { format!("host {name}") };
     let message = format!("{subject} is skipped, because the namespace {owner} has that name");
-    translation.warn(&Finding::error(Reason::RouteConflict, message, NEXT_STEP));
+    translation.warn(&Finding::error(Reason::RouteConflict, message, NEXT_STEP).at("spec.hostnames"));
     Ok(false)
 }
 

@@ -25,10 +25,12 @@ mod spellings;
 mod table;
 pub(crate) mod unhandled;
 
+use std::collections::BTreeMap;
+
 use route_options::OptionGroup;
 use serde::Deserialize;
 use serde_json::Value;
-use translation::{Finding, Reason, Translation};
+use translation::{Detail, Finding, Reason, Translation, annotation_field};
 
 pub(crate) use self::table::Table;
 use self::{
@@ -105,6 +107,8 @@ pub(crate) struct OptionSummary {
     pub(crate) handled: Vec<String>,
     /// The options that a canary's main Ingress must have too.
     pub(crate) protection: Options,
+    /// The paths of the fields that set the options with references, by option.
+    pub(crate) fields: BTreeMap<String, String>,
 }
 
 /// The results of the tables that have been read so far.
@@ -157,7 +161,8 @@ fn read_tables(input: &AnnotationInput) -> Result<(ParsedAnnotations, PendingLoo
     for keys in ignored.chunks(12).filter(|_| input.origin == Origin::Ingress) {
         let message = format!("annotations without effect: {}", keys.join(", "));
         let hint = "remove them; `haptic docs reference/annotations` gives the reasons";
-        parsed.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, hint));
+        let finding = Finding::warning(Reason::IgnoredAnnotation, message, hint).with_detail(Detail::IgnoredKeys);
+        parsed.findings.push(finding.at_annotation(&keys[0]));
     }
     if matches!(input.origin, Origin::Defaults | Origin::Policy) {
         parsed.rejected = input.annotations.keys().filter(|key| !accepted.contains(key)).cloned().collect();
@@ -191,6 +196,16 @@ impl AnnotationInput {
             resolved,
         }
     }
+
+    /// Returns the path of the field that has a key. The keys of a Service and of the defaults are in other objects.
+    fn field(&self, key: &str) -> Option<String> {
+        match &self.origin {
+            Origin::Policy => Some(fields::option_path(key)),
+            Origin::Defaults => None,
+            Origin::Service { keys, .. } if keys.iter().any(|own| own == key) => None,
+            Origin::Ingress | Origin::Service { .. } => Some(annotation_field(key)),
+        }
+    }
 }
 
 // === impl ParsedAnnotations ===
@@ -203,10 +218,11 @@ impl ParsedAnnotations {
             Origin::Policy => fields::option_path(option),
             _ => format!("{}{option}", fields::PREFIX),
         };
-        let Some(problem) = checks::find_problem(&self.summary.own, &input.defaults, label) else { return };
+        let Some((option, problem)) = checks::find_problem(&self.summary.own, &input.defaults, label) else { return };
         if !self.summary.closed && !matches!(input.origin, Origin::Service { .. }) {
             let hint = "`haptic docs authentication` lists the options of each check";
-            self.findings.push(Finding::invalid(problem, hint));
+            let field = input.field(&format!("{}{option}", fields::PREFIX));
+            self.findings.push(Finding::invalid(problem, hint).at_optional(field));
         }
         self.summary.closed = true;
     }
@@ -217,7 +233,9 @@ impl ParsedAnnotations {
             && self.summary.options.as_ref().is_some_and(|options| options.cors.is_none());
         if let Some(key) = input.annotations.keys().find(|key| is_unset && key.starts_with("haptic.rs/cors-")) {
             let message = format!("{key} has no effect, because CORS is off");
-            self.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "set haptic.rs/cors to true"));
+            self.findings.push(
+                Finding::warning(Reason::IgnoredAnnotation, message, "set haptic.rs/cors to true").at_annotation(key),
+            );
         }
     }
 
@@ -231,7 +249,8 @@ impl ParsedAnnotations {
                     "annotations of two controllers set {name} differently, and only the one under {} applies",
                     table.prefix()
                 );
-                self.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "remove one of them"));
+                let finding = Finding::warning(Reason::IgnoredAnnotation, message, "remove one of them");
+                self.findings.push(finding.with_detail(Detail::ConflictingKeys));
             }
         }
         own.overlay(options);

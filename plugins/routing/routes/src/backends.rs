@@ -6,10 +6,12 @@ mod protocol;
 pub(crate) mod rules;
 pub(crate) mod service_servers;
 
+use std::collections::BTreeMap;
+
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Reason, Result, Stop, Translation, parse, to_text};
+use translation::{Detail, Finding, Reason, Result, Stop, Translation, parse, to_text};
 
 use self::{
     endpoints::{NearbyCopy, Server, Slice},
@@ -58,6 +60,9 @@ pub(crate) struct Backend {
     /// Whether `port` may also be a target port, as in ingress-nginx.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) by_target_port: bool,
+    /// The paths of the fields that name its Secrets, by option.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) secret_fields: BTreeMap<String, String>,
     /// The options of `declare_backend`.
     #[serde(skip_serializing)]
     pub(crate) options: Option<Resilience>,
@@ -168,6 +173,7 @@ struct Outage(&'static str, String);
 
 pub(crate) fn resolve(translation: &mut Translation, mut input: BackendInput) -> Result<ResolvedBackend> {
     input.backend.apply_options()?;
+    translation.option_fields.clone_from(&input.backend.secret_fields);
     let is_ipv6_first = input.service.as_ref().is_some_and(|service| service.ip_families[0] == "IPv6");
     endpoints::sort(&mut input.slices, if is_ipv6_first { "IPv6" } else { "IPv4" });
     let backend = &input.backend;
@@ -208,6 +214,16 @@ impl Backend {
         format!("Service {}/{}", self.namespace, self.service)
     }
 
+    fn service_id(&self) -> String {
+        format!("{}/{}", self.namespace, self.service)
+    }
+
+    /// Returns the warning that the Service cannot be used.
+    fn unresolved(&self, problem: &str, hint: &str) -> Finding {
+        let message = format!("{} {problem}", self.label());
+        Finding::warning(Reason::UnresolvedReference, message, hint).referring_to("Service", &self.service_id())
+    }
+
     fn balance(&self) -> &str {
         self.balance.as_deref().unwrap_or(DEFAULT_BALANCE)
     }
@@ -245,10 +261,9 @@ impl BackendInput {
         let backend = &self.backend;
         let (service, port) = match self.find_port() {
             Ok(found) => found,
-            Err((problem, hint)) => {
-                let message = format!("{} {problem}", backend.label());
-                translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, hint));
-                return Ok(Some(Outage("NoReadyEndpoints", message)));
+            Err(finding) => {
+                translation.warn(&finding);
+                return Ok(Some(Outage("NoReadyEndpoints", finding.message)));
             }
         };
         let external = service.external_host();
@@ -276,14 +291,12 @@ impl BackendInput {
         Ok(None)
     }
 
-    /// Returns the Service and the port to connect to, or a problem and its hint.
-    fn find_port(&self) -> std::result::Result<(&ServiceSpec, ServicePort), (String, &'static str)> {
+    /// Returns the Service and the port to connect to.
+    fn find_port(&self) -> std::result::Result<(&ServiceSpec, ServicePort), Finding> {
         let Backend { port: wanted, by_target_port, kind, .. } = &self.backend;
         let Some(service) = &self.service else {
-            return Err((
-                "does not exist".to_owned(),
-                "create the Service or fix the backend; until then clients get 503",
-            ));
+            let hint = "create the Service or fix the backend; until then clients get 503";
+            return Err(self.backend.unresolved("does not exist", hint).with_detail(Detail::NotFound));
         };
         let ports = || {
             service.ports.iter().flatten().filter(|service_port| {
@@ -300,12 +313,14 @@ impl BackendInput {
             port.port = port.target_port.take();
         }
         if port.port.is_null() || port.port == 0 {
-            Err((
-                format!("has no port {} for TCP", to_text(wanted)),
-                "use a port of the Service; until then clients get 503",
-            ))
+            let wanted = to_text(wanted);
+            let hint = "use a port of the Service; until then clients get 503";
+            let finding = self.backend.unresolved(&format!("has no port {wanted} for TCP"), hint);
+            Err(finding.with_port(&wanted).with_detail(Detail::PortNotFound))
         } else if is_external && *kind == BackendKind::Tcp {
-            Err(("is an ExternalName, which works only for HTTP".to_owned(), "use a Service with endpoints"))
+            Err(self
+                .backend
+                .unresolved("is an ExternalName, which works only for HTTP", "use a Service with endpoints"))
         } else {
             Ok((service, port))
         }

@@ -13,7 +13,7 @@ mod settings;
 use route_model::Check;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use translation::{Finding, Query, Reason, Result, Translation};
+use translation::{Detail, Finding, Query, Reason, Result, Translation};
 
 use self::settings::Secret;
 pub(crate) use self::settings::{PluginUse, find_problem, issuers};
@@ -81,6 +81,20 @@ pub(crate) struct DefaultsInput {
     namespace: String,
 }
 
+/// Reports a check that cannot be enforced, at the option of its first missing Secret.
+fn report_failure(translation: &mut Translation, tenant: &str, secrets: &[Secret], message: String) {
+    let finding = Finding::warning(Reason::UnresolvedReference, message, "");
+    for secret in secrets {
+        let (namespace, name) = secret.name.split_once('/').unwrap_or((tenant, secret.name.as_str()));
+        if translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"])).is_null() {
+            let finding = finding.referring_to("Secret", &format!("{namespace}/{name}"));
+            translation.warn_at_option(secret.option, finding.with_detail(Detail::NotFound));
+            return;
+        }
+    }
+    translation.warn(&finding);
+}
+
 /// Declares the checks of some options in their order. Returns `None` after a finding if one cannot be enforced.
 pub(crate) fn declare(
     translation: &mut Translation,
@@ -115,7 +129,7 @@ pub(crate) fn declare(
         let result = result.unwrap_or(Err("it has no result".to_owned()));
         if let Err(problem) = &result {
             let message = format!("{} cannot be enforced: {problem}", pending.label);
-            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, ""));
+            report_failure(translation, tenant, &pending.secrets, message);
         }
         let settings::PendingCheck { stage, limit, callback, cookie_domain, .. } = pending;
         results.push(result.ok().map(|check| DeclaredCheck { check, stage, limit, callback, cookie_domain }));

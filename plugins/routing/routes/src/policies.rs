@@ -23,7 +23,7 @@ mod tests;
 use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls};
+use translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls};
 
 use crate::{
     address_lists::config_maps::{self, Loader},
@@ -129,12 +129,15 @@ impl ParsedPolicy {
         let mut given: OptionMap = parse::<Option<_>>(spec)?.unwrap_or_default();
         let targets = TargetRef::list(&without_nulls(given.remove("targetRefs").unwrap_or_default()));
         if let Err(problem) = &targets {
-            translation.warn(&Finding::invalid(format!("spec.targetRefs: {problem}"), "fix the reference"));
+            translation.warn(
+                &Finding::invalid(format!("spec.targetRefs: {problem}"), "fix the reference").at("spec.targetRefs"),
+            );
         }
         let fields::ConvertedFields { annotations, tables, is_closed } = fields::convert(translation, &given)?;
         let mut input = annotations::AnnotationInput::new(annotations, tables, namespace, settings);
         input.origin = Origin::Policy;
         let read = annotations::read(translation, &mut input)?;
+        translation.option_fields.clone_from(&read.summary.fields);
         input.annotations.retain(|key, _| !read.rejected.contains(key));
         let mut parsed = Self { annotations: input.annotations, options: read.summary.own, ..Self::default() };
         parsed.is_closed = is_closed || read.summary.closed || (targets.is_err() && parsed.restricts());
@@ -153,14 +156,19 @@ impl ParsedPolicy {
 
     /// Resolves the references that do not depend on a route.
     fn resolve(&mut self, translation: &mut Translation, namespace: &str, policy: &str) -> Result<ResolvedReferences> {
-        for name in [&mut self.options.backend_ca_secret, &mut self.options.backend_client_secret].into_iter().flatten()
-        {
+        let secrets = [
+            ("backend-ca-secret", &mut self.options.backend_ca_secret),
+            ("backend-client-secret", &mut self.options.backend_client_secret),
+        ];
+        for (option, name) in secrets {
+            let Some(name) = name else { continue };
             let found = translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]));
             *name = format!("{namespace}/{name}");
             if found.is_null() {
                 let message = format!("Secret {name} does not exist");
                 let hint = "create it; until then clients get 503";
-                translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
+                let finding = Finding::warning(Reason::UnresolvedReference, message, hint).referring_to("Secret", name);
+                translation.warn_at_option(option, finding.with_detail(Detail::NotFound));
             }
         }
         let mut options = self.options.only(|name| !OptionGroup::ClientCertificate.contains(name));

@@ -34,9 +34,19 @@ pub enum Phase {
 
 impl Translation {
     pub fn warn(&mut self, finding: &Finding) {
-        let Finding { message, reason, severity, hint } = finding;
+        let Finding { message, reason, severity, hint, .. } = finding;
         self.findings.push(finding.clone());
-        self.call("warn", message, json!({ "reason": reason, "severity": severity, "hint": hint }));
+        self.call(
+            "warn",
+            message,
+            with_subject(finding, json!({ "reason": reason, "severity": severity, "hint": hint })),
+        );
+    }
+
+    /// Reports a finding at the field that sets an option. An option from another object has no field.
+    pub fn warn_at_option(&mut self, option: &str, finding: Finding) {
+        let field = self.option_fields.get(option).cloned();
+        self.warn(&finding.at_optional(field));
     }
 
     /// Reports a fact to a command that selects it by `reason`. It is no finding of a step.
@@ -49,7 +59,11 @@ impl Translation {
         let Finding { message, reason, hint, .. } = finding;
         let entry = json!({ "map": map, "keys": keys });
         if !keys.is_empty() {
-            self.call("warn", message, json!({ "reason": reason, "hint": hint, "while_entry": entry }));
+            self.call(
+                "warn",
+                message,
+                with_subject(finding, json!({ "reason": reason, "hint": hint, "while_entry": entry })),
+            );
         }
     }
 
@@ -105,10 +119,28 @@ impl Translation {
     }
 
     pub(crate) fn fail(&mut self, finding: &Finding) {
-        self.call("fail", &finding.message, json!({ "reason": finding.reason, "hint": finding.hint }));
+        self.call(
+            "fail",
+            &finding.message,
+            with_subject(finding, json!({ "reason": finding.reason, "hint": finding.hint })),
+        );
     }
 
     fn call(&mut self, function: &str, first: impl Serialize, arguments: impl Serialize) {
         self.calls.push(to_raw_value(&(function, first, arguments)).expect("the keys of all maps are strings"));
     }
+}
+
+/// Adds the field, the reference and the detail of a finding to the keyword arguments of `warn` or `fail`.
+fn with_subject(finding: &Finding, mut arguments: Value) -> Value {
+    if let Some(field) = &finding.field {
+        arguments["field"] = json!(field);
+    }
+    if let Some(reference) = &finding.reference {
+        arguments["reference"] = json!(reference);
+    }
+    if let Some(detail) = finding.detail {
+        arguments["detail"] = json!(detail);
+    }
+    arguments
 }

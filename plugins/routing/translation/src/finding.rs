@@ -10,6 +10,58 @@ pub struct Finding {
     pub reason: Reason,
     pub severity: Severity,
     pub hint: Option<String>,
+    /// The path of the field in the unit's object, such as `spec.rules[0].host`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<Box<FindingReference>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detail: Option<Detail>,
+}
+
+/// The other object that a finding is about.
+#[derive(Clone, Debug, Serialize)]
+pub struct FindingReference {
+    pub kind: String,
+    pub namespace: String,
+    pub name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<String>,
+}
+
+/// What distinguishes findings with the same reason. `haptic migrate` bases its verdicts on these names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum Detail {
+    /// A canary has a default backend.
+    CanaryDefaultBackend,
+    /// Another object for the same host cannot enforce its access control.
+    ClosedByNeighbour,
+    /// The annotations of two controllers set one option differently.
+    ConflictingKeys,
+    /// No EndpointSlice has the Service's port.
+    EndpointPortNotFound,
+    /// The annotations belong to a controller whose library is not loaded.
+    ForeignKeys,
+    /// An annotation allows larger headers than the setting `max_header_bytes`.
+    HeaderBufferTooLarge,
+    /// The annotations are known, and have no effect.
+    IgnoredKeys,
+    /// A route and an Ingress have overlapping hosts.
+    IngressOverlap,
+    /// A path looks like a pattern, but is not one.
+    LiteralPath,
+    /// A canary has no main Ingress.
+    NoMainIngress,
+    /// The referenced object does not exist.
+    NotFound,
+    /// The referenced Service lacks the port.
+    PortNotFound,
+    /// The annotations would restrict access, but no library reads them.
+    UnenforcedKeys,
+    /// No library has these annotations.
+    UnknownKeys,
+    /// The options need HTTP, but the Ingress has TLS passthrough.
+    UnusedWithPassthrough,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -73,11 +125,24 @@ pub enum Reason {
     UnsupportedVersion,
 }
 
+/// Returns the path of an annotation.
+pub fn annotation_field(key: &str) -> String {
+    format!("metadata.annotations['{key}']")
+}
+
 impl Finding {
     /// Creates a warning. The hint is empty if the message has the next step.
     pub fn warning(reason: Reason, message: impl Into<String>, hint: &str) -> Self {
         let hint = (!hint.is_empty()).then(|| hint.to_owned());
-        Self { message: message.into(), reason, severity: Severity::Warning, hint }
+        Self {
+            message: message.into(),
+            reason,
+            severity: Severity::Warning,
+            hint,
+            field: None,
+            reference: None,
+            detail: None,
+        }
     }
 
     pub fn error(reason: Reason, message: impl Into<String>, hint: &str) -> Self {
@@ -94,6 +159,48 @@ impl Finding {
             Some(hint) => format!("{}; {hint}", self.message),
             None => self.message.clone(),
         }
+    }
+
+    #[must_use]
+    pub fn at(self, field: impl Into<String>) -> Self {
+        self.at_optional(Some(field.into()))
+    }
+
+    #[must_use]
+    pub fn at_optional(self, field: Option<String>) -> Self {
+        Self { field, ..self }
+    }
+
+    #[must_use]
+    pub fn at_annotation(self, key: &str) -> Self {
+        self.at(annotation_field(key))
+    }
+
+    /// Sets the referenced object from its kind and `NAMESPACE/NAME`.
+    #[must_use]
+    pub fn referring_to(self, kind: &str, id: &str) -> Self {
+        let (namespace, name) = id.split_once('/').unwrap_or(("", id));
+        let reference = FindingReference {
+            kind: kind.to_owned(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            port: None,
+        };
+        Self { reference: Some(Box::new(reference)), ..self }
+    }
+
+    /// Adds a port to the referenced Service.
+    #[must_use]
+    pub fn with_port(mut self, port: &str) -> Self {
+        if let Some(reference) = &mut self.reference {
+            reference.port = Some(port.to_owned());
+        }
+        self
+    }
+
+    #[must_use]
+    pub fn with_detail(self, detail: Detail) -> Self {
+        Self { detail: Some(detail), ..self }
     }
 
     #[must_use]

@@ -16,7 +16,7 @@ pub mod testing;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use calls::Phase;
-pub use finding::{FIX_ANNOTATION, Finding, Reason, Severity};
+pub use finding::{Detail, FIX_ANNOTATION, Finding, FindingReference, Reason, Severity, annotation_field};
 use haptic_plugin_sdk::FilterError;
 pub use lookups::{Authority, Certificate, KeyPair, Query, Revocations};
 pub use objects::{Metadata, controller_key_name, to_text, without_nulls};
@@ -32,6 +32,8 @@ pub struct Translation {
     calls: Vec<calls::Call>,
     /// The findings so far.
     findings: Vec<Finding>,
+    /// The paths of the fields that set the object's options, by option.
+    pub option_fields: BTreeMap<String, String>,
 }
 
 /// The argument of a translating filter: its input, and the results of the lookups so far.

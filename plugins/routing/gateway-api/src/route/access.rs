@@ -148,11 +148,10 @@ impl Route<'_> {
                 keys.push(key.clone());
             } else {
                 let message = format!("annotation {key} has no effect on this {}", self.kind);
-                translation.warn(&Finding::warning(
-                    Reason::IgnoredAnnotation,
-                    message,
-                    "use a RoutePolicy or a filter of the route",
-                ));
+                translation.warn(
+                    &Finding::warning(Reason::IgnoredAnnotation, message, "use a RoutePolicy or a filter of the route")
+                        .at_annotation(key),
+                );
             }
         }
         Ok(keys)

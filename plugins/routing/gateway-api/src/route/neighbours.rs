@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Query, Reason, Result, Translation};
+use translation::{Detail, Finding, Query, Reason, Result, Translation};
 
 use super::{Route, callbacks::Callback, parents::Attachment, patterns::Pattern};
 use crate::{objects::GatewayInput, permissions::with_wildcards, rule::RouteKind};
@@ -78,7 +78,8 @@ impl Route<'_> {
         let keys = scopes.iter().map(|scope| format!("{}|{scope}", self.metadata.namespace).to_lowercase());
         let message = "the route is closed with 403 on a host for which a route or Ingress of this namespace cannot \
                        enforce its access control";
-        let finding = Finding::warning(Reason::RouteClosed, message, "fix the error of that object");
+        let finding = Finding::warning(Reason::RouteClosed, message, "fix the error of that object")
+            .with_detail(Detail::ClosedByNeighbour);
         translation.warn_while_entry(&finding, "closed-paths.map", &keys.collect());
     }
 }

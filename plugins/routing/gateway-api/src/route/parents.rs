@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 use translation::{
-    Phase, Query, Reason, Result, Stop, Translation, distinct,
+    Finding, Phase, Query, Reason, Result, Stop, Translation, distinct,
     policies::{Level, attached},
 };
 
@@ -47,6 +47,8 @@ pub(super) struct ListenerContext {
 pub(super) struct ParentStatus {
     pub(super) entry: Value,
     pub(super) label: String,
+    /// The path of the reference.
+    pub(super) field: String,
     pub(super) problem: Option<Problem>,
     /// Why requests for a host of the route do not reach it.
     pub(super) unusable: Option<Problem>,
@@ -66,7 +68,8 @@ enum AttachProgress {
 impl Route<'_> {
     pub(super) fn attach(&mut self, translation: &mut Translation) -> Result<(Vec<ParentStatus>, Vec<Attachment>)> {
         let mut served = Vec::new();
-        for given in read::<Vec<Map<String, Value>>>("spec.parentRefs", &self.spec["parentRefs"])? {
+        let references: Vec<Map<String, Value>> = read("spec.parentRefs", &self.spec["parentRefs"])?;
+        for (index, given) in references.into_iter().enumerate() {
             let reference: Reference = read("spec.parentRefs", &given.clone().into())?;
             let parent = if reference.is_gateway_api() { self.parent(translation, &reference)? } else { None };
             let namespace = reference.namespace_or(&self.metadata.namespace);
@@ -78,7 +81,8 @@ impl Route<'_> {
             parent_ref.extend(given);
             let label = format!("{} {}", reference.kind_or("Gateway"), reference.name);
             let entry = json!({ "parentRef": parent_ref, "controllerName": self.settings.controller });
-            let status = ParentStatus { entry, label, problem: None, unusable: None };
+            let field = format!("spec.parentRefs[{index}]");
+            let status = ParentStatus { entry, label, field, problem: None, unusable: None };
             let failed = json!({ "type": ACCEPTED, "status": "False", "reason": Reason::UnsupportedValue });
             translation.status(Phase::Failed, status.with_conditions(json!([failed])));
             let partial = json!({ "type": "PartiallyInvalid", "status": "True", "reason": Reason::UnsupportedValue });
@@ -130,7 +134,9 @@ impl Route<'_> {
 
     pub(super) fn check_hostnames(&self) -> Result<()> {
         let Some(host) = self.hostnames.iter().find(|host| !is_name(host)) else { return Ok(()) };
-        Err(Stop::invalid(format!("the host name {host} is not a lower-case DNS name"), "fix spec.hostnames"))
+        let finding =
+            Finding::invalid(format!("the host name {host} is not a lower-case DNS name"), "fix spec.hostnames");
+        Err(Stop::Failed(finding.at("spec.hostnames")))
     }
 
     fn parent(&self, translation: &mut Translation, reference: &Reference) -> Result<Option<RouteParent>> {

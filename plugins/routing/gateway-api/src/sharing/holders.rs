@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Phase, Query, Reason, Result, Translation, parse};
+use translation::{Detail, Finding, Metadata, Phase, Query, Reason, Result, Translation, parse};
 
 use super::{
     certificates::{keep_certificate, keep_listener_certificate, serve_certificates},
@@ -189,18 +189,18 @@ fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
             let hint =
                 if is_protected { "its access control does not apply to the route; use a RoutePolicy" } else { "" };
             let message = format!("the route takes host {name} from {rules} of {object}");
-            translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
+            translation
+                .warn(&Finding::warning(Reason::RouteConflict, message, hint).with_detail(Detail::IngressOverlap));
         }
     }
     let covered =
         name.starts_with('*').then(|| translation.value(Query::first("_gateway-covered-hosts", json!([name]))));
     if let Some(host) = covered.as_ref().and_then(|host| host.as_str()) {
         let message = format!("the hosts of Ingresses under {name}, such as {host}, stay with them");
-        translation.warn(&Finding::warning(
-            Reason::RouteConflict,
-            message,
-            "remove a host from its Ingress to move it",
-        ));
+        translation.warn(
+            &Finding::warning(Reason::RouteConflict, message, "remove a host from its Ingress to move it")
+                .with_detail(Detail::IngressOverlap),
+        );
     }
     Ok(())
 }

@@ -73,7 +73,8 @@ pub(crate) fn resolve(
             Err(ListProblem { reason, message, hint }) => {
                 // This is a warning, because with an error the webhook would deny this object for a fault in the
                 // ConfigMap.
-                translation.warn(&Finding::warning(reason, format!("{option}: {message}"), &hint));
+                let finding = Finding::warning(reason, format!("{option}: {message}"), &hint);
+                translation.warn_at_option(option, finding.referring_to("ConfigMap", split(source).0));
                 is_resolved = false;
             }
         }

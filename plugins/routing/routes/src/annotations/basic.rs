@@ -39,7 +39,7 @@ pub(crate) struct BasicSettings {
     /// The redirect, HSTS, passthrough and the protocol.
     pub(crate) policy: BTreeMap<&'static str, String>,
     /// Why the Ingress cannot be served.
-    pub(crate) policy_error: Option<String>,
+    pub(crate) policy_error: Option<Finding>,
     /// The other settings of the backends.
     pub(crate) balance: String,
     pub(crate) timeouts: Vec<(&'static str, String)>,
@@ -82,10 +82,11 @@ impl BasicSettings {
             words => format!("one of {}", words.replace('|', ", ")),
         };
         let message = format!("annotation {PREFIX}{name} is not valid: `{}`; expected {expected}", excerpt(&value));
+        let finding = Finding::invalid(message, FIX_ANNOTATION).at_annotation(&format!("{PREFIX}{name}"));
         if DISPENSABLE.contains(&name) {
-            self.warnings.push(Finding::invalid(message, FIX_ANNOTATION));
+            self.warnings.push(finding);
         } else {
-            self.policy_error.get_or_insert(message);
+            self.policy_error.get_or_insert(finding);
         }
         None
     }
@@ -98,7 +99,9 @@ impl BasicSettings {
         self.has_check = given("check").is_some_and(|text| text == "true");
         if given("check").is_some_and(|text| text != "true" && text != "false") {
             let message = "annotation haptic.rs/check is neither true nor false and is read as false";
-            self.warnings.push(Finding::warning(Reason::InvalidValue, message, "write true or false"));
+            self.warnings.push(
+                Finding::warning(Reason::InvalidValue, message, "write true or false").at_annotation("haptic.rs/check"),
+            );
         }
         for (kind, name) in [("server", "timeout-server"), ("connect", "timeout-connect")] {
             let Some(text) = given(name).filter(|text| !text.is_empty()) else { continue };
@@ -106,7 +109,10 @@ impl BasicSettings {
             let text = with_unit(name, &written);
             if text != written {
                 let message = format!("annotation {PREFIX}{name} has no unit and is read as {text}");
-                self.warnings.push(Finding::warning(Reason::InvalidValue, message, "add a unit: ms, s, m or h"));
+                self.warnings.push(
+                    Finding::warning(Reason::InvalidValue, message, "add a unit: ms, s, m or h")
+                        .at_annotation(&format!("{PREFIX}{name}")),
+                );
             }
             self.timeouts.push((kind, text));
         }

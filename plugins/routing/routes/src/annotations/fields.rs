@@ -60,7 +60,7 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
                 known.iter().map(|name| option_path(name)).chain(["spec.targetRefs".to_owned()]).collect();
             let meant = translation.value(Query::filter("closest_name", serde_json::json!([path, known])));
             let guess = meant.as_str().map(|meant| format!("; did you mean {meant}?")).unwrap_or_default();
-            translation.warn(&Finding::invalid(format!("unknown field {path}{guess}"), FIX_FIELD));
+            translation.warn(&Finding::invalid(format!("unknown field {path}{guess}"), FIX_FIELD).at(path));
             converted.is_closed = true;
             continue;
         };
@@ -69,7 +69,7 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
             // An empty restriction is more likely a failed substitution than a wish for none.
             Err(_) if value.is_null() && !key.access => {}
             Err(expected) => {
-                translation.warn(&Finding::invalid(format!("{path} must be {expected}"), FIX_FIELD));
+                translation.warn(&Finding::invalid(format!("{path} must be {expected}"), FIX_FIELD).at(path));
                 converted.is_closed |= key.access;
             }
         }

@@ -136,7 +136,9 @@ impl KeyCombiner {
                     "annotation haproxy-ingress.github.io/oauth: no Ingress in this namespace has the path {prefix}"
                 );
                 let hint = "add that path with the Service of oauth2-proxy, or set oauth-uri-prefix";
-                return reader.close(Finding::warning(Reason::UnresolvedReference, message, hint));
+                return reader.close(
+                    Finding::warning(Reason::UnresolvedReference, message, hint).at_optional(reader.field("oauth")),
+                );
             };
             derived.auth_url = Some(format!("http://$host{prefix}/auth"));
             derived.auth_service = Some(format!("{}/{}:{}", reader.input.namespace, service.name, service.port()));

@@ -116,7 +116,7 @@ fn check(reader: &mut TableReader<'_>, given: &Options) {
         && reader.input.defaults.basic_auth_secret.is_none()
     {
         let message = "annotation haproxy.org/auth-type has no auth-secret".to_owned();
-        reader.close(Finding::invalid(message, "add haproxy.org/auth-secret"));
+        reader.close(Finding::invalid(message, "add haproxy.org/auth-secret").at_optional(reader.field("auth-type")));
     }
     if let Origin::Service { name, keys } = origin
         && is_on(given.tls_passthrough)

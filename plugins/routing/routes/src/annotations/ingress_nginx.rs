@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use route_model::{Replacement, pattern, regex};
-use translation::{FIX_ANNOTATION, Finding, Reason, pair, to_text};
+use translation::{Detail, FIX_ANNOTATION, Finding, Reason, pair, to_text};
 
 use super::{Origin, forms, list_source::ListSource, nginx_snippets, reader::TableReader};
 use crate::{
@@ -152,11 +152,10 @@ fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
         let key = format!("{}cors-allow-origin", reader.table.prefix());
         let first = super::reader::excerpt(first);
         let message = format!("annotation {key}: entries that are no origin are skipped, such as `{first}`");
-        reader.report(Finding::warning(
-            Reason::IgnoredAnnotation,
-            message,
-            "write SCHEME://HOST[:PORT], or remove them",
-        ));
+        reader.report(
+            Finding::warning(Reason::IgnoredAnnotation, message, "write SCHEME://HOST[:PORT], or remove them")
+                .at_optional(reader.field("cors-allow-origin")),
+        );
     }
     valid.into_iter().map(ListSource::Text).filter_map(forms::origins).flatten().collect()
 }
@@ -183,7 +182,7 @@ fn skip_stray_auth_keys(reader: &mut TableReader<'_>) -> Result<(), String> {
             reader.options.retain(|name| name != option);
             let message = format!("annotation {}{key} has no effect without auth-url", reader.table.prefix());
             let hint = "add auth-url to replace the default authentication, or remove the annotation";
-            reader.report(Finding::warning(Reason::IgnoredAnnotation, message, hint));
+            reader.report(Finding::warning(Reason::IgnoredAnnotation, message, hint).at_optional(reader.field(key)));
         }
     }
     Ok(())
@@ -220,17 +219,25 @@ fn check(reader: &mut TableReader<'_>, given: &Options, nginx: &Parameters) {
     let limit = reader.input.settings.max_header_bytes;
     if nginx.auth_type.is_some() && given.basic_auth_secret.is_none() && !reader.is_closed {
         let message = format!("annotation {prefix}auth-type needs auth-secret");
-        reader.close(Finding::invalid(message, "name the Secret with the passwords"));
+        reader.close(
+            Finding::invalid(message, "name the Secret with the passwords").at_optional(reader.field("auth-type")),
+        );
     }
     if is_on(nginx.ssl_verify) && nginx.ssl_secret.is_none() && !reader.is_closed {
         let message = format!("annotation {prefix}proxy-ssl-verify needs proxy-ssl-secret");
-        reader.close(Finding::invalid(message, "name a Secret with ca.crt"));
+        reader.close(
+            Finding::invalid(message, "name a Secret with ca.crt").at_optional(reader.field("proxy-ssl-verify")),
+        );
     }
     if nginx.header_size > Some(limit) {
         let message =
             format!("annotation {prefix}proxy-buffer-size exceeds the limit for headers, which is {limit} bytes");
         let hint = "if responses have larger headers, raise the setting max_header_bytes";
-        reader.report(Finding::warning(Reason::LimitExceeded, message, hint));
+        reader.report(
+            Finding::warning(Reason::LimitExceeded, message, hint)
+                .with_detail(Detail::HeaderBufferTooLarge)
+                .at_optional(reader.field("proxy-buffer-size")),
+        );
     }
 }
 
@@ -242,7 +249,7 @@ fn replacements(reader: &mut TableReader<'_>, name: &str, words: Option<Vec<Stri
         let key = format!("{}{name}", reader.table.prefix());
         let message =
             format!("annotation {key} has the invalid value `{from}`; expected a text or `~REGEX`, and a replacement");
-        reader.report(Finding::invalid(message, FIX_ANNOTATION));
+        reader.report(Finding::invalid(message, FIX_ANNOTATION).at_optional(reader.field(name)));
     }
     Some(vec![found?])
 }

@@ -16,7 +16,8 @@ pub(crate) fn report(translation: &mut Translation, labels: OptionMap) -> Result
         let restricts = suggests_restriction(&key, &value);
         let effect = if restricts { ", so it does not protect the routes" } else { "" };
         let message = format!("{key} is a label{effect}; only annotations have an effect");
-        let finding = Finding::warning(Reason::IgnoredAnnotation, message, "move it to metadata.annotations");
+        let finding = Finding::warning(Reason::IgnoredAnnotation, message, "move it to metadata.annotations")
+            .at(format!("metadata.labels['{key}']"));
         (is_known || restricts).then(|| finding.error_if(restricts && (is_known || !key.starts_with(PREFIX))))
     };
     labels.into_iter().filter_map(report).for_each(|finding| translation.warn(&finding));

@@ -65,7 +65,12 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
             (_, true) => format!("annotation {}nginx-{context}-snippet", fields::PREFIX),
             (_, false) => format!("annotation {}{name}", reader.table.prefix()),
         };
-        report(reader, &label, translation, &ignored);
+        let field = if reader.table.is_native() {
+            reader.field(&format!("nginx-{context}-snippet"))
+        } else {
+            reader.field(name)
+        };
+        report(reader, &label, field, translation, &ignored);
         if context == "server"
             && reader.closes_unenforced()
             && translation.problems.iter().any(|problem| problem.restricts)
@@ -81,7 +86,7 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
     options
 }
 
-fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet, ignored: &[String]) {
+fn report(reader: &mut TableReader<'_>, label: &str, field: Option<String>, translation: &Snippet, ignored: &[String]) {
     let (restricting, others): (Vec<_>, Vec<_>) = translation.problems.iter().partition(|problem| problem.restricts);
     for Directive { line, directive, message, restricts } in restricting.into_iter().chain(others).take(MAX_FINDINGS) {
         let closes = *restricts && reader.closes_unenforced();
@@ -90,7 +95,9 @@ fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet, igno
         let risk = if *restricts { " and may restrict access" } else { "" };
         let message = format!("{label}, line {line}: {subject} is not translated{risk}: {message}");
         let hint = "replace it with an annotation; `haptic docs annotations#nginx-snippets` lists what is translated";
-        reader.report(Finding::warning(Reason::UntranslatedSnippet, message, hint).error_if(closes));
+        reader.report(
+            Finding::warning(Reason::UntranslatedSnippet, message, hint).at_optional(field.clone()).error_if(closes),
+        );
     }
     for [variable, _] in &translation.block.auth_set {
         let texts = reader.options.to_map();
@@ -103,12 +110,12 @@ fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet, igno
             let message = format!("{label} sets ${variable}, which no snippet of the Ingress reads");
             let hint =
                 "if a global snippet of ingress-nginx checked it, move that check into the authentication service";
-            reader.report(Finding::warning(Reason::IgnoredAnnotation, message, hint));
+            reader.report(Finding::warning(Reason::IgnoredAnnotation, message, hint).at_optional(field.clone()));
         }
     }
     if !ignored.is_empty() {
         let message = format!("{label} has directives without effect: {}", ignored.join(", "));
-        reader.report(Finding::warning(Reason::IgnoredAnnotation, message, "remove them"));
+        reader.report(Finding::warning(Reason::IgnoredAnnotation, message, "remove them").at_optional(field));
     }
 }
 

@@ -17,6 +17,8 @@ use crate::options::{Fields, Options, positive};
 const MAX_CHARACTERS: usize = 32_768;
 /// The number of characters of a value that a finding quotes.
 const EXCERPT_CHARACTERS: usize = 200;
+/// The ends of the names of the options that refer to another object.
+const REFERRING_SUFFIXES: [&str; 4] = ["-secret", "-service", "-url", "-config-map"];
 
 pub(super) struct TableReader<'a> {
     pub(super) input: &'a AnnotationInput,
@@ -69,6 +71,11 @@ impl<'a> TableReader<'a> {
         self.report(finding);
     }
 
+    /// Returns the path of the field for a key name under the table's prefix.
+    pub(super) fn field(&self, name: &str) -> Option<String> {
+        self.input.field(&format!("{}{name}", self.table.prefix()))
+    }
+
     /// Returns whether a restriction that haptic does not support closes the routes.
     pub(super) fn closes_unenforced(&self) -> bool {
         self.input.settings.unenforced_access_control == "close"
@@ -118,7 +125,9 @@ impl<'a> TableReader<'a> {
                     format!("{label} is not supported{risk}"),
                     &key.text,
                 );
-                self.report(finding.error_if(closes && service.is_none()));
+                self.report(
+                    finding.at_optional(self.input.field(annotation.key)).error_if(closes && service.is_none()),
+                );
             }
             return Ok(());
         } else if let Some(expected) = self.set_option(annotation, key)? {
@@ -126,7 +135,8 @@ impl<'a> TableReader<'a> {
             if is_reported && (is_policy || !key.basic) {
                 let shown = if may_hold_credentials(annotation.name, key) { "***".to_owned() } else { excerpt(text) };
                 let message = format!("{label} has the invalid value `{shown}`; expected {expected}");
-                self.report(Finding::warning(Reason::InvalidValue, message, hint).error_if(service.is_none()));
+                let finding = Finding::warning(Reason::InvalidValue, message, hint).error_if(service.is_none());
+                self.report(finding.at_optional(self.input.field(annotation.key)));
             }
             return Ok(());
         } else if let Some(item) =
@@ -134,7 +144,9 @@ impl<'a> TableReader<'a> {
         {
             let message = format!("{label} has `{}`, which is read as one value", excerpt(item));
             let hint = "separate several values with commas, or put one value with spaces in double quotes";
-            self.report(Finding::warning(Reason::InvalidValue, message, hint));
+            self.report(
+                Finding::warning(Reason::InvalidValue, message, hint).at_optional(self.input.field(annotation.key)),
+            );
         }
         self.progress.accepted.push(annotation.key.to_owned());
         Ok(())
@@ -184,11 +196,23 @@ impl<'a> TableReader<'a> {
         let is_parameter = is_parameter || (is_native && nginx_snippets::NATIVE_KEYS.contains(&option));
         if key.access && !is_parameter && !Options::is_known(option) {
             let message = format!("annotation {} restricts access with the unknown option {option}", annotation.key);
-            self.close(Finding::invalid(message, "fix its entry in the setting annotation_vocabularies"));
+            let finding = Finding::invalid(message, "fix its entry in the setting annotation_vocabularies");
+            self.close(finding.at_optional(self.input.field(annotation.key)));
         }
         self.progress.is_extended |= !key.basic || (option.starts_with("backend-") && option != "backend-snippet");
         self.options.set(option, &value)?;
+        self.record_field(option, annotation.key);
         Ok(None)
+    }
+
+    /// Records where an option that refers to another object is set, because a later step resolves the reference.
+    fn record_field(&mut self, option: &str, key: &str) {
+        if !REFERRING_SUFFIXES.iter().any(|suffix| option.ends_with(suffix)) {
+            return;
+        }
+        if let Some(field) = self.input.field(key) {
+            self.progress.parsed.summary.fields.insert(option.to_owned(), field);
+        }
     }
 
     fn plugins(&mut self, annotation: &Annotation<'_>) -> Value {

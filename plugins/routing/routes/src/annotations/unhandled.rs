@@ -4,7 +4,7 @@ use route_model::regex;
 use serde::Deserialize;
 use serde_json::json;
 use translation::{
-    Finding, Query, Reason, Result, Translation, controller_key_name, non_empty,
+    Detail, Finding, Query, Reason, Result, Translation, annotation_field, controller_key_name,
     policies::{POLICY_ANNOTATION, names_a_check, names_a_policy},
     to_text,
 };
@@ -37,14 +37,20 @@ pub(crate) struct UnhandledInput {
     pub(crate) unenforced_access_control: String,
 }
 
-/// The unhandled keys by category. Each has a suggestion appended if it looks misspelt.
+/// The unhandled keys by category.
 #[derive(Default)]
 struct UnhandledKeys {
-    access: Vec<String>,
+    access: Vec<UnhandledKey>,
     /// Access annotations under a similar prefix. They close nothing, because a user's snippet may enforce them.
-    misplaced: Vec<String>,
-    foreign: Vec<String>,
-    unknown: Vec<String>,
+    misplaced: Vec<UnhandledKey>,
+    foreign: Vec<UnhandledKey>,
+    unknown: Vec<UnhandledKey>,
+}
+
+struct UnhandledKey {
+    key: String,
+    /// The key for a message, with a suggestion if it looks misspelt.
+    label: String,
 }
 
 /// Reports the keys, and returns whether the routes must be closed.
@@ -60,12 +66,8 @@ pub(crate) fn report(translation: &mut Translation, input: UnhandledInput) -> Re
             found.add_misplaced(translation, key, name, text.trim())?;
         }
     }
-    let list = |mut keys: Vec<String>| {
-        keys.sort_by_key(|key| key.to_ascii_lowercase());
-        non_empty(keys).map(|keys| keys.join(", "))
-    };
     let closes = !found.access.is_empty() && input.unenforced_access_control != "serve";
-    if let Some(keys) = list(found.access) {
+    if let Some((keys, field)) = list(found.access) {
         let (state, remedy, setting) = if closes {
             ("closed with 403", "correct or remove the annotation, load a library that enforces it", "serve")
         } else {
@@ -74,31 +76,46 @@ pub(crate) fn report(translation: &mut Translation, input: UnhandledInput) -> Re
         let message = format!("the routes are {state}, because no loaded library enforces {keys}");
         let hint = format!("{remedy}, or set extraContext.unenforced_access_control to {setting}");
         let reason = if closes { Reason::InvalidValue } else { Reason::RouteUnprotected };
-        translation.warn(&Finding::warning(reason, message, &hint).error_if(closes));
+        translation.warn(
+            &Finding::warning(reason, message, &hint).at(field).with_detail(Detail::UnenforcedKeys).error_if(closes),
+        );
     }
-    if let Some(keys) = list(found.misplaced) {
+    if let Some((keys, field)) = list(found.misplaced) {
         let hint = "correct the prefix; if your own snippet reads the key, list it in the hook `handled-annotations`";
-        translation.warn(&Finding::invalid(format!("the routes are not protected by {keys}"), hint));
+        translation.warn(
+            &Finding::invalid(format!("the routes are not protected by {keys}"), hint)
+                .at(field)
+                .with_detail(Detail::UnenforcedKeys),
+        );
     }
-    if let Some(keys) = list(found.foreign) {
+    if let Some((keys, field)) = list(found.foreign) {
         let message = format!("annotations of another ingress controller have no effect: {keys}");
         let hint = "load the library for that controller, or remove them";
-        translation.warn(&Finding::warning(Reason::TemplateWarning, message, hint));
+        translation
+            .warn(&Finding::warning(Reason::TemplateWarning, message, hint).at(field).with_detail(Detail::ForeignKeys));
     }
-    if let Some(keys) = list(found.unknown) {
+    if let Some((keys, field)) = list(found.unknown) {
         let hint = if native_names(translation)?.is_empty() {
             let names = basic::names().collect::<Vec<_>>().join(", ");
             format!("load the library annotations, or use one of haptic.rs/{names}")
         } else {
             "`haptic docs reference/annotations` lists the keys".to_owned()
         };
-        translation.warn(&Finding::warning(
-            Reason::InvalidValue,
-            format!("unknown annotations have no effect: {keys}"),
-            &hint,
-        ));
+        translation.warn(
+            &Finding::warning(Reason::InvalidValue, format!("unknown annotations have no effect: {keys}"), &hint)
+                .at(field)
+                .with_detail(Detail::UnknownKeys),
+        );
     }
     Ok(closes)
+}
+
+/// Returns the text that lists some keys, and the path of the first.
+fn list(mut keys: Vec<UnhandledKey>) -> Option<(String, String)> {
+    keys.sort_by_key(|key| key.label.to_ascii_lowercase());
+    let field = annotation_field(&keys.first()?.key);
+    let labels: Vec<_> = keys.into_iter().map(|key| key.label).collect();
+    Some((labels.join(", "), field))
 }
 
 /// Returns the name in a key such as `haptic.io/allow-list`, `haptic/allow-list` or `haptic.rs.allow-list`.
@@ -113,6 +130,12 @@ fn native_names(translation: &mut Translation) -> Result<Vec<String>> {
 
 fn closest(translation: &mut Translation, name: &str, candidates: &[&str]) -> Result<Option<String>> {
     translation.get(Query::filter("closest_name", json!([name, candidates])))
+}
+
+impl UnhandledKey {
+    fn new(key: &str, label: String) -> Self {
+        Self { key: key.to_owned(), label }
+    }
 }
 
 impl UnhandledKeys {
@@ -143,11 +166,12 @@ impl UnhandledKeys {
             };
         let may_be_misspelt = !restricts && !text.is_empty() && !known.contains(&name);
         if restricts {
-            self.access.push(key.to_owned());
+            self.access.push(UnhandledKey::new(key, key.to_owned()));
         } else if may_be_misspelt && let Some(meant) = closest(translation, name, &known)? {
-            self.access.push(format!("{key} (did you mean {}?)", key.replace(name, &meant)));
+            let label = format!("{key} (did you mean {}?)", key.replace(name, &meant));
+            self.access.push(UnhandledKey::new(key, label));
         } else {
-            self.foreign.push(key.to_owned());
+            self.foreign.push(UnhandledKey::new(key, key.to_owned()));
         }
         Ok(())
     }
@@ -156,11 +180,11 @@ impl UnhandledKeys {
     fn add_misplaced(&mut self, translation: &mut Translation, key: &str, name: &str, text: &str) -> Result<()> {
         let label = format!("{key} (did you mean haptic.rs/{name}?)");
         if !text.is_empty() && (name == POLICY_ANNOTATION || options::restricts(name, &json!(text))) {
-            self.misplaced.push(label);
+            self.misplaced.push(UnhandledKey::new(key, label));
         } else if basic::names().any(|known| known == name)
             || native_names(translation)?.iter().any(|known| known == name)
         {
-            self.unknown.push(label);
+            self.unknown.push(UnhandledKey::new(key, label));
         }
         Ok(())
     }
@@ -185,7 +209,7 @@ impl UnhandledKeys {
         let is_access =
             |name: &str| name == POLICY_ANNOTATION || names_a_check(name) || options::restricts(name, &json!(text));
         let restricts = !text.is_empty() && (names_a_check(name) || meant.as_deref().is_some_and(is_access));
-        if restricts { &mut self.access } else { &mut self.unknown }.push(label);
+        if restricts { &mut self.access } else { &mut self.unknown }.push(UnhandledKey::new(key, label));
         Ok(())
     }
 }

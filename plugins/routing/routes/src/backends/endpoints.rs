@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Query, Reason, Result, Translation, decode, to_text};
+use translation::{Detail, Finding, Query, Reason, Result, Translation, decode, to_text};
 
 use super::{BackendInput, BackendKind, Outage, ResolvedBackend, ServiceSpec, rules::HaproxyVersion, shortened};
 use crate::{
@@ -191,7 +191,9 @@ impl BackendInput {
             meant.map(|name| format!("; did you mean `{name}`?")).unwrap_or_default()
         );
         let hint = "give the port the same name in the Service and its EndpointSlices; until then clients get 503";
-        translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
+        let finding =
+            Finding::warning(Reason::UnresolvedReference, message, hint).with_detail(Detail::EndpointPortNotFound);
+        translation.warn(&finding.referring_to("Service", &self.backend.service_id()));
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! The server keywords for the protocol of a backend. Lookups declare its CAs and client certificates.
 
 use serde_json::{Value, json};
-use translation::{Finding, Query, Reason, Result, Translation, to_text};
+use translation::{Detail, Finding, Query, Reason, Result, Translation, to_text};
 
 use super::{Backend, BackendInput, BackendKind, GatewayUse, Outage, ServicePort, into_map};
 use crate::{
@@ -97,7 +97,11 @@ impl Connection<'_> {
                 _ => {
                     let message = format!("Secret {namespace}/{secret} does not exist or has no {key}");
                     let hint = "create the Secret and load the library ssl; until then clients get 503";
-                    translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, hint));
+                    let option = if keyword == "crt" { "backend-client-secret" } else { "backend-ca-secret" };
+                    let finding =
+                        Finding::warning(Reason::UnresolvedReference, &message, hint).with_detail(Detail::NotFound);
+                    translation
+                        .warn_at_option(option, finding.referring_to("Secret", &format!("{namespace}/{secret}")));
                     outage = Some(Outage("SecretNotFound", message));
                 }
             }

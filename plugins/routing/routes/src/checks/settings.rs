@@ -60,22 +60,31 @@ pub(super) struct Secret {
     optional_keys: &'static [&'static str],
 }
 
-/// Returns why the options of one object are incomplete or contradictory. `label` returns an option's name for users.
-pub(crate) fn find_problem(own: &Options, defaults: &Options, label: impl Fn(&str) -> String) -> Option<String> {
+/// Returns the first option of one object that is incomplete or contradictory, and why. `label` returns an option's name
+/// for users.
+pub(crate) fn find_problem(
+    own: &Options,
+    defaults: &Options,
+    label: impl Fn(&str) -> String,
+) -> Option<(String, String)> {
     let names = own.names();
     let has = |option: &str| names.iter().any(|name| name == option);
     if let Some([first, second]) = EXCLUSIVE.iter().find(|pair| pair.iter().all(|option| has(option))) {
-        return Some(format!("{} and {} exclude each other", label(first), label(second)));
+        return Some(((*first).to_owned(), format!("{} and {} exclude each other", label(first), label(second))));
     }
     let issuer_option =
         names.iter().find(|option| option.starts_with("issuer-") && CheckFamily::for_option(option).is_some());
     if let Some(given) = issuer_option.filter(|_| !has("jwt-issuer") && !has("oidc-issuer")) {
-        return Some(format!("{} needs {} or {}", label(given), label("jwt-issuer"), label("oidc-issuer")));
+        return Some((
+            given.clone(),
+            format!("{} needs {} or {}", label(given), label("jwt-issuer"), label("oidc-issuer")),
+        ));
     }
     REQUIRED.iter().find_map(|(start, required)| {
         let given = names.iter().find(|option| option.starts_with(start))?;
         let is_inherited = *required == "api-key-secret" && defaults.api_key_secret.is_some();
-        (!has(required) && !is_inherited).then(|| format!("{} needs {}", label(given), label(required)))
+        (!has(required) && !is_inherited)
+            .then(|| (given.clone(), format!("{} needs {}", label(given), label(required))))
     })
 }
 

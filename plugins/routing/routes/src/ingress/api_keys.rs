@@ -30,6 +30,7 @@ pub(super) fn declare(translation: &mut Translation, secret: &str, data: &BTreeM
     let hint = format!(
         "give each of at most {MAX_KEYS} consumers its own key of up to {MAX_KEY_BYTES} printable ASCII characters"
     );
-    translation.warn(&Finding::warning(Reason::UnresolvedReference, format!("Secret {secret} has {problem}"), &hint));
+    let finding = Finding::warning(Reason::UnresolvedReference, format!("Secret {secret} has {problem}"), &hint);
+    translation.warn_at_option("api-key-secret", finding.referring_to("Secret", secret));
     !seen.is_empty()
 }

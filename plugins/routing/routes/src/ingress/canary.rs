@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Query, Reason, Result, Translation};
+use translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation};
 
 use super::{
     ServiceRef, Spec,
@@ -76,6 +76,7 @@ pub(super) fn report(
                 let cause = "no other Ingress of the namespace has that host and path";
                 let message = format!("the canary for {name} has no effect, because {cause}");
                 Finding::warning(Reason::UnresolvedReference, message, "create the main Ingress")
+                    .with_detail(Detail::NoMainIngress)
             }
             None => {
                 let message = format!("the canary for {name} gets no requests");
@@ -100,7 +101,11 @@ pub(super) fn report(
     }
     if spec.has_default_backend() {
         let message = "spec.defaultBackend of a canary has no effect";
-        translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "use a rule"));
+        translation.warn(
+            &Finding::warning(Reason::IgnoredAnnotation, message, "use a rule")
+                .at("spec.defaultBackend")
+                .with_detail(Detail::CanaryDefaultBackend),
+        );
     }
     Ok(())
 }

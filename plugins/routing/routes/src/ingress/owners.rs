@@ -126,10 +126,10 @@ pub(crate) fn remove_foreign_hosts(
             tls["hosts"] = names.into();
             certificates.push(tls);
         } else if foreign.is_empty() {
-            translation.warn(&Finding::invalid(
-                format!("spec.tls[{index}] is skipped, because it names no host"),
-                "list its hosts",
-            ));
+            translation.warn(
+                &Finding::invalid(format!("spec.tls[{index}] is skipped, because it names no host"), "list its hosts")
+                    .at(format!("spec.tls[{index}]")),
+            );
         }
     }
     if rules.is_empty() && !foreign.is_empty() {

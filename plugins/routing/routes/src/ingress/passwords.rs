@@ -61,7 +61,8 @@ pub(super) fn declare(
         _ => format!("users that cannot log in, because their hash is unknown or over a limit: {skipped}"),
     };
     let hint = "create the hashes with htpasswd; `haptic docs authentication#passwords` lists the formats and limits";
-    translation.warn(&Finding::warning(Reason::UnresolvedReference, format!("Secret {secret} has {problem}"), hint));
+    let finding = Finding::warning(Reason::UnresolvedReference, format!("Secret {secret} has {problem}"), hint);
+    translation.warn_at_option("basic-auth-secret", finding.referring_to("Secret", secret));
     has_users
 }
 

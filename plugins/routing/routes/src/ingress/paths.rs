@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use route_model::{Match, PathType, pattern, text};
 use serde_json::Value;
-use translation::{Finding, Reason};
+use translation::{Detail, Finding, Reason};
 
 use super::{Path, Spec, marks::HostMarks};
 use crate::options::{IgnoreCase, Options, is_on};
@@ -38,7 +38,8 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &HostMa
         let host = rule.host();
         if !is_valid(host) {
             let problem =
-                Finding::invalid(format!("host is not a lower-case DNS name: {host}"), "fix spec.rules[].host");
+                Finding::invalid(format!("host is not a lower-case DNS name: {host}"), "fix spec.rules[].host")
+                    .at(format!("{field}.host"));
             paths.push(IngressPath { problem: Some(problem), ..IngressPath::new(field, None, &Value::Null) });
             continue;
         }
@@ -135,25 +136,27 @@ impl<'a> IngressPath<'a> {
         });
         let encoded = text::encode_path(&self.matching.path);
         if self.matching.kind == PathType::Regex {
-            self.problem = self
-                .matching
-                .validate()
-                .err()
-                .map(|error| Finding::invalid(error, "fix spec.rules[].http.paths[].path"));
+            self.problem = self.matching.validate().err().map(|error| {
+                Finding::invalid(error, "fix spec.rules[].http.paths[].path").at(format!("{}.path", self.field))
+            });
         } else if !text::is_path(&encoded, r"^|[]\") {
             let other_way = if options.is_some() { ", or set haptic.rs/use-regex" } else { "" };
             let hint = format!("fix spec.rules[].http.paths[].path{other_way}; write other characters as %XX");
-            self.problem =
-                Some(Finding::invalid("a path must start with / and contain only URL path characters", &hint));
+            self.problem = Some(
+                Finding::invalid("a path must start with / and contain only URL path characters", &hint)
+                    .at(format!("{}.path", self.field)),
+            );
         } else if encoded.contains(|c| r"\^$*()[]|".contains(c)) {
             let message = format!("path {encoded} looks like a pattern; it is taken literally");
-            self.warning = match options {
+            let warning = match options {
                 Some(_) => {
                     Some(Finding::warning(Reason::InvalidValue, message, "set haptic.rs/use-regex if it is one"))
                 }
                 None if path.path_type != "ImplementationSpecific" => None,
                 None => Some(Finding::warning(Reason::InvalidValue, message + ", as a prefix", "")),
             };
+            self.warning =
+                warning.map(|finding| finding.at(format!("{}.path", self.field)).with_detail(Detail::LiteralPath));
         }
         if self.problem.is_none() && options.is_some() {
             let lookup = self.matching.lookup();

@@ -6,7 +6,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use route_model::{Destination, regex};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Authority, Finding, Query, Reason, Result, Revocations, Translation, to_text};
+use translation::{Authority, Detail, Finding, Query, Reason, Result, Revocations, Translation, to_text};
 
 use super::{
     api_keys,
@@ -40,6 +40,8 @@ pub(crate) struct ResolvedReferences {
     /// The object's own checks, in their order.
     pub(crate) checks: Vec<DeclaredCheck>,
 }
+
+const FIX_SERVICE: &str = "create the Service or fix the reference";
 
 /// An option and its value. It may refer to any namespace if it is the operator's default.
 #[derive(Clone, Copy)]
@@ -153,17 +155,15 @@ impl References<'_> {
         }
         let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
         let Some(authority): Option<Authority> = translation.get(Query::authority("secrets", namespace, name))? else {
-            translation.warn(&missing_secret(secret));
+            translation.warn_at_option("client-ca-secret", missing_secret(secret));
             return Ok(false);
         };
         let invalid_list = (authority.revocations == Revocations::Invalid).then(|| "ca.crl is not PEM".to_owned());
         let Some(problem) = authority.error.or(invalid_list) else { return Ok(true) };
         let message = format!("Secret {secret} cannot verify client certificates: {problem}");
-        translation.warn(&Finding::warning(
-            Reason::UnresolvedReference,
-            message,
-            "store the CA certificates as PEM under ca.crt",
-        ));
+        let finding =
+            Finding::warning(Reason::UnresolvedReference, message, "store the CA certificates as PEM under ca.crt");
+        translation.warn_at_option("client-ca-secret", finding.referring_to("Secret", secret));
         Ok(false)
     }
 
@@ -231,7 +231,7 @@ impl References<'_> {
         let encoded = entries("data");
         let plain = entries("stringData");
         if translation.value(object.field(&["metadata", "name"])).is_null() {
-            translation.warn(&missing_secret(secret));
+            translation.warn_at_option(source.0, missing_secret(secret));
             return Ok(None);
         }
         // An undecodable value becomes U+FFFD, which is invalid as a password hash and as an API key.
@@ -260,13 +260,14 @@ impl References<'_> {
 
         let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
         let Some(authority): Option<Authority> = translation.get(Query::authority("secrets", namespace, name))? else {
-            translation.warn(&missing_secret(secret));
+            translation.warn_at_option(option, missing_secret(secret));
             return Ok(None);
         };
         if let Some(problem) = authority.error {
             let message = format!("Secret {secret} in {option} cannot verify a server: {problem}");
             let hint = "store the CA certificates as PEM under ca.crt";
-            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
+            let finding = Finding::warning(Reason::UnresolvedReference, message, hint);
+            translation.warn_at_option(option, finding.referring_to("Secret", secret));
             return Ok(None);
         }
         Ok(Some(Trust::Authority(format!("{namespace}/{name}"))))
@@ -320,8 +321,11 @@ impl References<'_> {
         // An ExternalName is verified under its own name.
         let server_name = (service_spec(translation, &service)["type"] != "ExternalName").then(|| url.written_name());
         let protocol = trust.service_protocol(&url.scheme, server_name.as_deref());
-        let shared =
-            if url.is_pod { None } else { share_port(translation, &service, &url.remote.port.to_string(), protocol) };
+        let shared = if url.is_pod {
+            None
+        } else {
+            share_port(translation, source.0, &service, &url.remote.port.to_string(), protocol)
+        };
         let Some(backend) = shared else { return Ok(Some(trust.remote(translation, source.0, url))) };
         Ok(Some(Destination { backend, host: url.remote.host, path: url.remote.path, ..Destination::default() }))
     }
@@ -335,7 +339,7 @@ impl References<'_> {
     ) -> Result<Option<String>> {
         let (name, port) = source.1.split_once(':').unwrap_or((source.1, ""));
         let is_permitted = self.is_permitted(translation, "Service", name, source)?;
-        Ok(is_permitted.then(|| share_port(translation, name, port, protocol)).flatten())
+        Ok(is_permitted.then(|| share_port(translation, source.0, name, port, protocol)).flatten())
     }
 
     fn is_permitted(
@@ -364,23 +368,28 @@ impl References<'_> {
         }
         let message = format!("{option} refers to {kind} {reference} in another namespace");
         let hint = format!("use one in the same namespace, or add it to the setting {setting}");
-        translation.warn(&Finding::error(Reason::ReferenceNotPermitted, message, &hint));
+        let finding = Finding::error(Reason::ReferenceNotPermitted, message, &hint);
+        translation.warn_at_option(option, finding.referring_to(kind, reference));
         Ok(false)
     }
 }
 
 /// Returns the backend for a port of `NAMESPACE/NAME`, which all Ingresses share. The empty port selects the first.
-fn share_port(translation: &mut Translation, service: &str, wanted: &str, protocol: SharedProtocol) -> Option<String> {
+fn share_port(
+    translation: &mut Translation,
+    option: &str,
+    service: &str,
+    wanted: &str,
+    protocol: SharedProtocol,
+) -> Option<String> {
     let spec = service_spec(translation, service);
     let (namespace, name) = service.split_once('/')?;
     let is_wanted = |port: &&Value| wanted.is_empty() || to_text(&port["port"]) == wanted || port["name"] == wanted;
     let ports = spec["ports"].as_array().into_iter().flatten();
     let Some(port) = ports.filter(|port| port["protocol"].is_null() || port["protocol"] == "TCP").find(is_wanted)
     else {
-        let problem =
-            if spec.is_null() { "does not exist".to_owned() } else { format!("has no port {wanted} for TCP") };
-        let hint = "create the Service or fix the reference";
-        translation.warn(&Finding::warning(Reason::UnresolvedReference, format!("Service {service} {problem}"), hint));
+        let finding = if spec.is_null() { missing_service(service) } else { missing_port(service, wanted) };
+        translation.warn_at_option(option, finding);
         return None;
     };
     let SharedProtocol { suffix, policy } = protocol;
@@ -396,6 +405,21 @@ fn missing_secret(secret: &str) -> Finding {
     let message = format!("Secret {secret} does not exist");
     let hint = "correct the name or create the Secret; Secrets are watched only if the library ssl is loaded";
     Finding::warning(Reason::UnresolvedReference, message, hint)
+        .referring_to("Secret", secret)
+        .with_detail(Detail::NotFound)
+}
+
+fn missing_service(service: &str) -> Finding {
+    let message = format!("Service {service} does not exist");
+    Finding::warning(Reason::UnresolvedReference, message, FIX_SERVICE)
+        .referring_to("Service", service)
+        .with_detail(Detail::NotFound)
+}
+
+fn missing_port(service: &str, port: &str) -> Finding {
+    let message = format!("Service {service} has no port {port} for TCP");
+    let finding = Finding::warning(Reason::UnresolvedReference, message, FIX_SERVICE);
+    finding.referring_to("Service", service).with_port(port).with_detail(Detail::PortNotFound)
 }
 
 fn decode(value: &Value) -> Option<String> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use route_model::regex;
 use serde::{Deserialize, Serialize};
-use translation::{Finding, Metadata, Query, Reason, Result, Translation, distinct, to_text};
+use translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation, distinct, to_text};
 
 use super::{Spec, facts, guards, marks};
 use crate::{
@@ -65,6 +65,9 @@ pub(crate) struct IngressSummary {
     /// The address lists that the connections of TLS passthrough must pass.
     #[serde(skip_serializing_if = "Options::is_empty")]
     pub(super) passthrough_lists: Options,
+    /// The paths of the annotations that set the options with references, by option.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) fields: BTreeMap<String, String>,
 }
 
 /// The options for the paths of one Service, whose annotations override those of the Ingress.
@@ -85,10 +88,10 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
     reader.spec = input.spec.unwrap_or_default();
     reader.defaults = input.defaults;
     let services = service_annotations(translation, &reader)?;
-    let annotations::OptionSummary { options, own, protected, closed, handled, protection } =
+    let annotations::OptionSummary { options, own, protected, closed, handled, protection, fields } =
         annotations::read(translation, &mut reader)?.summary;
     let mut summary =
-        IngressSummary { options, own, protected, closed, handled, protection, ..IngressSummary::default() };
+        IngressSummary { options, own, protected, closed, handled, protection, fields, ..IngressSummary::default() };
     if let Some(options) = summary.options.as_ref().filter(|_| !summary.is_canary()) {
         facts::publish(translation, &metadata, &reader.spec, options)?;
         marks::publish(translation, &metadata, &reader.spec, options, &summary.own, &all);
@@ -230,7 +233,10 @@ impl IngressSummary {
         });
         if !ignored.is_empty() {
             let message = format!("these options have no effect with TLS passthrough: {}", ignored.join(", "));
-            translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "remove their annotations"));
+            translation.warn(
+                &Finding::warning(Reason::IgnoredAnnotation, message, "remove their annotations")
+                    .with_detail(Detail::UnusedWithPassthrough),
+            );
         }
     }
 }

@@ -48,7 +48,9 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
     let mut problem = None;
     let named = given.map_or(Some(Vec::new()), |value| parse_names(&to_text(&value))).unwrap_or_else(|| {
         let expected = format!("the names of 1 to {MAX_POLICIES} RoutePolicies in its namespace, separated by commas");
-        findings.push(Finding::invalid(format!("annotation {key} must have {expected}"), FIX_ANNOTATION));
+        findings.push(
+            Finding::invalid(format!("annotation {key} must have {expected}"), FIX_ANNOTATION).at_annotation(&key),
+        );
         problem = Some(format!("annotation {key} is not valid"));
         Vec::new()
     });
@@ -72,7 +74,8 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
             key.starts_with(PREFIX) && CheckFamily::includes(&replaced, key) && !parsed.annotations.contains_key(key);
         if is_lost {
             let message = format!("annotation {key} has no effect, because a RoutePolicy configures that check");
-            findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "move it to the policy"));
+            findings
+                .push(Finding::warning(Reason::IgnoredAnnotation, message, "move it to the policy").at_annotation(key));
         }
         !is_lost
     });
@@ -86,7 +89,9 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
             } else {
                 let message =
                     format!("annotation {key} has no effect, because a RoutePolicy sets {}", option_path(&key));
-                findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "remove one of the two"));
+                findings.push(
+                    Finding::warning(Reason::IgnoredAnnotation, message, "remove one of the two").at_annotation(&key),
+                );
             }
         }
         annotations.insert(key, value);

@@ -44,7 +44,7 @@ pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) ->
         };
         if let Err((reason, message)) = &problem {
             let is_own_error = ![Reason::TargetNotFound, Reason::TargetNotServed].contains(reason);
-            translation.warn(&Finding::warning(*reason, message, "").error_if(is_own_error));
+            translation.warn(&Finding::warning(*reason, message, "").at("spec.targetRefs").error_if(is_own_error));
         }
         ancestors.push((target.clone(), problem.err()));
     }

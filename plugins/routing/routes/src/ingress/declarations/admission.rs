@@ -1,8 +1,10 @@
 //! Decides whether the routes of an Ingress with annotations are closed, and reads its basic annotations.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::json;
-use translation::{FIX_ANNOTATION, Finding, Query, Result, Stop, Translation, to_text};
+use translation::{Finding, Query, Result, Stop, Translation, annotation_field, to_text};
 
 use crate::{
     annotations::{basic, unhandled},
@@ -94,6 +96,7 @@ impl IngressAnnotations {
         };
         let summary = self.summary.or(self.is_read.then(failed)).unwrap_or_default();
         let summary = IngressSummary { policies: policies.named, ..summary };
+        translation.option_fields.clone_from(&summary.fields);
         // This comes first, so that a protected Ingress is closed if any later step fails.
         if summary.guarded || policies.closed {
             path_closer.close(translation, CloseCondition::Failed)?;
@@ -114,6 +117,7 @@ impl IngressAnnotations {
         let basic = if is_closed { None } else { read_or_close(translation, annotations, &summary, allowed)? };
         let is_closed = basic.is_none();
         let mut backend = basic.unwrap_or_default();
+        backend.secret_fields = secret_fields(&summary, annotations);
         backend.by_target_port = summary.has(|options| options.like_nginx);
         if summary.passthrough.is_some() && !is_closed {
             backend.policy.insert("passthrough".to_owned(), "true".into());
@@ -143,6 +147,20 @@ impl IngressAnnotations {
         });
         Ok(AppliedAnnotations { context, is_closed, is_canary, backend, passthrough, haproxy })
     }
+}
+
+/// Returns the paths of the annotations that name the Secrets of the backends, by option.
+fn secret_fields(summary: &IngressSummary, annotations: &OptionMap) -> BTreeMap<String, String> {
+    let mut fields = BTreeMap::new();
+    for option in ["backend-ca-secret", "backend-client-secret"] {
+        let key = format!("haptic.rs/{option}");
+        if annotations.contains_key(&key) {
+            fields.insert(option.to_owned(), annotation_field(&key));
+        } else if let Some(field) = summary.fields.get(option).or(summary.fields.get("nginx-ssl-secret")) {
+            fields.insert(option.to_owned(), field.clone());
+        }
+    }
+    fields
 }
 
 /// Reads the basic annotations. An error normally fails the Ingress. For a protected Ingress, it returns `None`
@@ -182,13 +200,14 @@ fn read_basic(
     let given =
         |name: &str| annotations.get(&format!("haptic.rs/{name}")).filter(|value| !value.is_null() && *value != "");
     if let Some(error) = read.policy_error {
-        return Err(Finding::invalid(error, FIX_ANNOTATION));
+        return Err(error);
     } else if read.policy.contains_key("passthrough") && !allowed.passthrough {
         let hint = "load the library ssl and set extraContext.tls_passthrough";
-        return Err(Finding::invalid("annotation haptic.rs/tls-passthrough is not enabled", hint));
+        return Err(Finding::invalid("annotation haptic.rs/tls-passthrough is not enabled", hint)
+            .at_annotation("haptic.rs/tls-passthrough"));
     } else if given("backend-snippet").is_some() && !allowed.directives {
         let message = "the setting untrusted_tenants does not allow haptic.rs/backend-snippet";
-        return Err(Finding::invalid(message, "remove the annotation"));
+        return Err(Finding::invalid(message, "remove the annotation").at_annotation("haptic.rs/backend-snippet"));
     }
     let timeout = |kind| read.timeouts.iter().find(|(known, _)| *known == kind).map(|(_, time)| time.clone());
     let rules = Options {

@@ -39,6 +39,8 @@ pub(super) struct RouteBuilder<'a> {
 pub(super) struct UsedBackend {
     backend: Backend,
     field: String,
+    /// The path of the first field that names its Service.
+    service_field: String,
     #[serde(skip)]
     is_shared: bool,
 }
@@ -68,6 +70,17 @@ struct ClosedFallback {
 
 /// The backends and the entries of a part.
 type PartResult = std::result::Result<(Vec<Backend>, Vec<EntryGroup>), Finding>;
+
+/// Returns the path of the Service's name in a part: the default backend, a rule with TLS passthrough, or a path.
+fn service_field(part: &str, kind: BackendKind) -> String {
+    if kind == BackendKind::Tcp {
+        format!("{part}.http.paths[0].backend.service.name")
+    } else if part == "spec.defaultBackend" {
+        format!("{part}.service.name")
+    } else {
+        format!("{part}.backend.service.name")
+    }
+}
 
 impl<'a> RouteBuilder<'a> {
     pub(super) fn new(metadata: &'a Metadata, applied: &'a AppliedAnnotations, encoder: Encoder) -> Self {
@@ -150,7 +163,10 @@ impl<'a> RouteBuilder<'a> {
     fn backend_position(&mut self, backend: Backend, field: &str) -> usize {
         let position = *self.positions.entry(backend.name.clone()).or_insert(self.backends.len());
         match self.backends.get_mut(position) {
-            None => self.backends.push(UsedBackend { backend, field: field.to_owned(), is_shared: false }),
+            None => {
+                let service_field = service_field(field, backend.kind);
+                self.backends.push(UsedBackend { backend, field: field.to_owned(), service_field, is_shared: false });
+            }
             Some(used) if !used.is_shared && used.field != field => {
                 used.field.push_str(", like each other path with its backend,");
                 used.is_shared = true;

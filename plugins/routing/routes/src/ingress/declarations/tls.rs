@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use route_model::{regex, text};
 use serde::Serialize;
 use serde_json::Value;
-use translation::{Finding, Reason, Translation, non_empty, pair, to_text};
+use translation::{Detail, Finding, Reason, Translation, annotation_field, non_empty, pair, to_text};
 
 use super::admission::AppliedAnnotations;
 use crate::{
@@ -84,7 +84,13 @@ pub(super) fn report_unused(translation: &mut Translation, spec: &Spec, annotati
     unused.extend(spec.has_default_backend().then_some("spec.defaultBackend"));
     if !unused.is_empty() {
         let message = format!("these have no effect with TLS passthrough: {}", unused.join(", "));
-        translation.warn(&Finding::warning(Reason::TemplateWarning, message, "remove them"));
+        let field =
+            if annotations.contains_key(unused[0]) { annotation_field(unused[0]) } else { unused[0].to_owned() };
+        translation.warn(
+            &Finding::warning(Reason::TemplateWarning, message, "remove them")
+                .at(field)
+                .with_detail(Detail::UnusedWithPassthrough),
+        );
     }
 }
 
