@@ -1,18 +1,14 @@
-//! Finds the line of a manifest that a finding is about.
-//!
-//! A template's error message nearly always quotes a path, a value or an annotation. Each object from a file keeps a
-//! small index from those terms to their lines.
+//! Finds the line of a manifest that has the field of a finding.
 
 use std::{
-    cmp::Reverse,
     hash::{DefaultHasher, Hash as _, Hasher as _},
     sync::Arc,
 };
 
-use haptic_api::yaml::Document;
-use serde_json::Value;
+use haptic_api::yaml::{Document, Position};
 
-/// The lines of an object's list items, short values and qualified keys, sorted by their hash. Clones share the entries.
+/// The lines of an object's fields, sorted by the hash of their path. A field on the line of its parent has no entry.
+/// Clones share the entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FieldLines(Arc<[FieldLine]>);
 
@@ -22,73 +18,84 @@ struct FieldLine {
     line: u32,
 }
 
-/// Longer values are not quoted in messages.
-const MAX_VALUE_BYTES: usize = 512;
+/// The hash of the empty path.
+const ROOT: u32 = 0;
 
 // === impl FieldLines ===
 
 impl FieldLines {
     pub(crate) fn from_document(document: &Document, lines_before: u32) -> Self {
+        let root = FieldLine { hash: ROOT, line: document.start().line + lines_before };
         let mut entries = Vec::new();
-        document.for_each_scalar(&mut |names, value, position| {
-            let mut add = |text: &str| entries.push(FieldLine { hash: hash(text), line: position.line + lines_before });
-            match (names, value) {
-                // Skip the object's own identity, which every message names, and Secret data, which none quotes.
-                (["apiVersion" | "kind" | "status" | "data" | "stringData", ..] | ["metadata", _], _) => {}
-                (_, Value::String(text)) if text.len() <= MAX_VALUE_BYTES => add(text),
-                (_, Value::Number(number)) => add(&number.to_string()),
-                _ => {}
+
+        document.walk(&root, &mut |parent: &FieldLine, name: &str, position: Position| {
+            // No finding is about the status, which can be large.
+            if parent.hash == ROOT && name == "status" {
+                return None;
             }
-            if let Some(key) = names.last().filter(|key| key.contains(['.', '/'])) {
-                add(key);
+
+            let field = FieldLine { hash: child_hash(parent.hash, name), line: position.line + lines_before };
+            if field.line != parent.line {
+                entries.push(field);
             }
+            Some(field)
         });
-        document.for_each_list_object(&mut |path, position| {
-            entries.push(FieldLine { hash: hash(path), line: position.line + lines_before });
-        });
+
         entries.sort_unstable();
-        entries.dedup();
         Self(entries.into())
     }
 
-    /// Returns the line of a term that `message` quotes. Prefers a path, then a value that occurs once, then the
-    /// longest.
-    pub(crate) fn line_quoted_in(&self, message: &str) -> Option<u32> {
-        let matches = quoted_terms(message).into_iter().filter_map(|term| {
-            let hash = hash(term);
-            let first = self.0.partition_point(|entry| entry.hash < hash);
-            let entry = self.0.get(first).filter(|entry| entry.hash == hash)?;
-            let is_repeated = self.0.get(first + 1).is_some_and(|next| next.hash == hash);
-            Some((!term.ends_with(']'), is_repeated, Reverse(term.len()), entry.line))
-        });
-        matches.min().map(|(.., line)| line)
-    }
-}
-
-/// Returns the parts of a message that could be field values, skipping ordinary words and line numbers.
-fn quoted_terms(message: &str) -> Vec<&str> {
-    let mut terms: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
-    let mut previous = "";
-    for word in message.split_whitespace() {
-        let term = word.trim_matches(['`', '"', '\'', ',', ';', ':']).trim_end_matches('.');
-        let is_prose = term.bytes().all(|b| b.is_ascii_lowercase()) || term.bytes().all(|b| b.is_ascii_digit());
-        if !is_prose || previous == "port" {
-            terms.push(term);
+    /// Returns the line of a field, or of its nearest parent that exists. `None` means the line of the object.
+    pub(crate) fn line(&self, segments: &[&str]) -> Option<u32> {
+        let mut hash = ROOT;
+        let mut line = None;
+        for segment in segments {
+            hash = child_hash(hash, segment);
+            if let Ok(index) = self.0.binary_search_by_key(&hash, |entry| entry.hash) {
+                line = Some(self.0[index].line);
+            }
         }
-        // `namespace/name` and `host/path`.
-        if let Some(slash) = term.find('/').filter(|slash| *slash > 0) {
-            terms.extend([&term[slash + 1..], &term[slash..]]);
-            terms.extend(Some(&term[..slash]).filter(|host| host.contains('.')));
-        }
-        previous = term;
+        line
     }
-    terms.retain(|term| !term.is_empty());
-    terms
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "a collision only selects another line of the same object")]
-fn hash(text: &str) -> u32 {
+fn child_hash(parent: u32, name: &str) -> u32 {
     let mut hasher = DefaultHasher::new();
-    text.hash(&mut hasher);
+    (parent, name).hash(&mut hasher);
     hasher.finish() as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INGRESS: &str = "\
+metadata:
+  annotations:
+    haptic.rs/hsts: web
+spec:
+  tls:
+    - secretName: web
+  defaultBackend:
+    service: {name: web}
+";
+
+    fn line(path: &str) -> Option<u32> {
+        let documents = haptic_api::yaml::read(INGRESS).unwrap();
+        FieldLines::from_document(&documents[0], 0).line(&haptic_model::field_segments(path).unwrap())
+    }
+
+    #[test]
+    fn fields_with_the_same_value_have_their_own_lines() {
+        assert_eq!(line("metadata.annotations['haptic.rs/hsts']"), Some(3));
+        assert_eq!(line("spec.tls[0].secretName"), Some(6));
+        assert_eq!(line("spec.defaultBackend.service.name"), Some(8));
+    }
+
+    #[test]
+    fn missing_field_has_the_line_of_its_nearest_parent() {
+        assert_eq!(line("spec.tls[1].secretName"), Some(5));
+        assert_eq!(line("data.key"), None);
+    }
 }

@@ -198,7 +198,7 @@ impl Store {
             }
             let Some(entry) = finding.object.as_ref().and_then(|object| self.entry(object)) else { continue };
             let Some(source) = entry.object.source() else { continue };
-            let line = entry.field_lines.as_ref().and_then(|lines| lines.line_quoted_in(&finding.message));
+            let line = entry.field_lines.as_ref().and_then(|lines| lines.line(&finding.field_segments()));
             let location = SourceLocation { line: line.unwrap_or(source.line), column: 0, ..source };
             if let Some(template) = finding.location.replace(location) {
                 finding.message.push_str(&format!(" (template at {template})"));

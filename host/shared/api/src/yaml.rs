@@ -57,8 +57,6 @@ const MAX_ALIASED_NODES: usize = 100_000;
 const MAX_ALIASED_BYTES: usize = 16 << 20;
 /// The nesting limit. It must stay below the recursion limit of `serde_json`, which reads the objects back.
 const MAX_DEPTH: usize = 100;
-/// Lists below a longer path are not visited, because every item would repeat it.
-const MAX_PATH_BYTES: usize = 512;
 
 /// Reads all documents in `text`, skipping empty ones.
 pub fn read(text: &str) -> Result<Vec<Document>, InvalidYaml> {
@@ -132,14 +130,10 @@ impl Document {
         }
     }
 
-    /// Calls `visit` for every scalar with the names of the fields that lead to it, and its position.
-    pub fn for_each_scalar(&self, visit: &mut dyn FnMut(&[&str], &Value, Position)) {
-        self.root.for_each_scalar(&mut Vec::new(), self.root.position, visit);
-    }
-
-    /// Calls `visit` for every object in a list with its path, such as `spec.rules[0]`, and its position.
-    pub fn for_each_list_object(&self, visit: &mut dyn FnMut(&str, Position)) {
-        self.root.for_each_list_object(&mut String::new(), visit);
+    /// Calls `visit` for every field and list item with the state of its parent, its name or index, and its position.
+    /// `visit` returns the state for the children, or `None` to skip them.
+    pub fn walk<T>(&self, root: &T, visit: &mut impl FnMut(&T, &str, Position) -> Option<T>) {
+        self.root.walk(root, visit);
     }
 
     /// Returns the document without positions.
@@ -209,47 +203,23 @@ impl Node {
         }
     }
 
-    fn for_each_scalar<'a>(
-        &'a self,
-        names: &mut Vec<&'a str>,
-        position: Position,
-        visit: &mut dyn FnMut(&[&str], &Value, Position),
-    ) {
+    fn walk<T>(&self, parent: &T, visit: &mut impl FnMut(&T, &str, Position) -> Option<T>) {
         match &self.content {
-            Content::Scalar(value) => visit(names, value, position),
-            Content::List(items) => items.iter().for_each(|item| item.for_each_scalar(names, item.position, visit)),
-            Content::Map(fields) => {
-                for field in fields.iter() {
-                    names.push(&field.name);
-                    field.value.for_each_scalar(names, field.position, visit);
-                    names.pop();
-                }
-            }
-        }
-    }
-
-    fn for_each_list_object(&self, path: &mut String, visit: &mut dyn FnMut(&str, Position)) {
-        let length = path.len();
-        match &self.content {
-            Content::List(items) if length <= MAX_PATH_BYTES => {
+            Content::Scalar(_) => {}
+            Content::List(items) => {
                 for (index, item) in items.iter().enumerate() {
-                    if matches!(item.content, Content::Map(_)) {
-                        path.push_str(&format!("[{index}]"));
-                        visit(path, item.position);
-                        item.for_each_list_object(path, visit);
-                        path.truncate(length);
+                    if let Some(state) = visit(parent, &index.to_string(), item.position) {
+                        item.walk(&state, visit);
                     }
                 }
             }
             Content::Map(fields) => {
                 for field in fields.iter() {
-                    path.push_str(if length == 0 { "" } else { "." });
-                    path.push_str(&field.name);
-                    field.value.for_each_list_object(path, visit);
-                    path.truncate(length);
+                    if let Some(state) = visit(parent, &field.name, field.position) {
+                        field.value.walk(&state, visit);
+                    }
                 }
             }
-            Content::List(_) | Content::Scalar(_) => {}
         }
     }
 

@@ -153,6 +153,27 @@ fn findings_about_an_object_point_at_the_line_of_its_manifest() -> Result<()> {
 
 #[test]
 #[ignore = "make test-proxy"]
+fn missing_service_is_not_confused_with_a_secret_of_the_same_name() -> Result<()> {
+    let project = Project::new()?;
+    let blog = BLOG
+        .replace("  rules:", "  tls:\n    - secretName: web\n  rules:")
+        .replace("                name: blog", "                name: web");
+    project.write("new/blog.yaml", &blog)?;
+
+    for (kind, field, line) in
+        [("Secret", "spec.tls[0].secretName", 16), ("Service", "spec.rules[0].http.paths[0].backend.service.name", 25)]
+    {
+        let (_, finding) = project.finding(&format!("{kind} default/web"))?;
+        assert_eq!(location(&finding), format!("new/blog.yaml:{line}"), "{finding}");
+        assert_eq!(finding["field"], field);
+        assert_eq!(finding["reference"]["kind"], kind);
+        assert_eq!(finding["detail"], "NotFound");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-proxy"]
 fn render_and_diff_fail_when_a_template_rejects_an_object() -> Result<()> {
     let project = Project::new()?;
     project.edit_blog("blog.example", "Blog.example")?;

@@ -63,8 +63,10 @@ pub fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding> {
         };
         let finding =
             Finding::warning(FindingCode::UnresolvedReference, format!("nothing serves this object: {message}"));
-        // The store finds the line of the reference.
-        Some(Finding { location: None, ..finding_about(object, "NoParent", finding.hint(hint)) })
+        let finding = finding_about(object, "NoParent", finding.hint(hint)).referring_to(missing.first().cloned());
+        // The store finds the line of the field.
+        let field = if &*object.kind == "ListenerSet" { "spec.parentRef" } else { "spec.parentRefs[0]" };
+        Some(Finding { location: None, field: finding.reference.is_some().then(|| field.into()), ..finding })
     };
     objects
         .all()

@@ -52,14 +52,13 @@ pub fn is_misplaced(object: &RawObject) -> bool {
     group != haptic_api::GROUP && is_meant() && haptic_api::nearest(&object.kind, &[KIND]).is_some()
 }
 
-/// Moves the findings that name a field to that field, and returns the violations of the schema that none names.
+/// Adds the column to the findings about a field, and returns the violations of the schema in the other fields.
 fn check_fields(object: &RawObject, schema: &Value, mut reported: Vec<&mut Finding>) -> Vec<Finding> {
     let mut value = object.value();
     let mut spec = value["spec"].take();
     if let Some(fields) = spec.as_object_mut() {
         for finding in &mut reported {
-            let name = words(&finding.message).find(|word| fields.contains_key(*word));
-            if let Some(name) = name.filter(|name| is_named(finding, name)) {
+            if let Some(name) = spec_field(finding).filter(|name| fields.contains_key(*name)) {
                 finding.location = Some(location(object, &[field("spec"), field(name)]));
             }
         }
@@ -68,9 +67,9 @@ fn check_fields(object: &RawObject, schema: &Value, mut reported: Vec<&mut Findi
     }
     let mut errors = haptic_api::validate(schema, &spec, vec![field("spec")]);
     errors.retain(|error| match error.path.get(1) {
-        Some(Step::Field(name)) => {
-            !reported.iter().any(|finding| finding.severity == Severity::Error && is_named(finding, name))
-        }
+        Some(Step::Field(name)) => !reported
+            .iter()
+            .any(|finding| finding.severity == Severity::Error && spec_field(finding) == Some(name.as_str())),
         _ => true,
     });
     let names = value.as_object().into_iter().flat_map(serde_json::Map::keys);
@@ -98,17 +97,12 @@ fn check_fields(object: &RawObject, schema: &Value, mut reported: Vec<&mut Findi
     errors.into_iter().map(finding).collect()
 }
 
-/// Returns whether a message has the name of a field other than as an ordinary word, such as `redirect`.
-fn is_named(finding: &Finding, name: &str) -> bool {
-    let has = |text: String| finding.message.contains(&text);
-    words(&finding.message).any(|word| word == name)
-        && (name.contains(|character: char| !character.is_ascii_lowercase())
-            || has(format!("spec.{name}"))
-            || has(format!("`{name}`")))
-}
-
-fn words(message: &str) -> impl Iterator<Item = &str> {
-    message.split(|character: char| !character.is_alphanumeric() && !"-_".contains(character))
+/// Returns the name of the field in `spec` that a finding is about.
+fn spec_field(finding: &Finding) -> Option<&str> {
+    match finding.field_segments()[..] {
+        ["spec", name, ..] => Some(name),
+        _ => None,
+    }
 }
 
 fn field(name: &str) -> Step {
