@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use haptic_model::{Finding, FindingCode, ObjectRef};
+use haptic_model::{Finding, FindingCode, ObjectRef, detail};
 
 use super::{
     backends,
@@ -20,15 +20,14 @@ pub(crate) struct Analysis {
     pub(crate) by_ingress: BTreeMap<ObjectRef, Vec<BehaviourDifference>>,
 }
 
-/// Parts of the warnings about things that the controllers treat in the same way.
-const SAME_RESULT: [&str; 7] = [
-    "annotations of another ingress controller have no effect",
-    "unknown annotations have no effect",
-    "have no effect with TLS passthrough",
-    "looks like a pattern",
-    "has no effect, because no other Ingress",
-    "has a TCP port",
-    "hosts that are not lower-case DNS names",
+/// The details of the warnings about things that the controllers treat in the same way.
+const SAME_RESULT: [&str; 6] = [
+    detail::FOREIGN_KEYS,
+    detail::UNKNOWN_KEYS,
+    detail::UNUSED_WITH_PASSTHROUGH,
+    detail::LITERAL_PATH,
+    detail::NO_MAIN_INGRESS,
+    detail::ENDPOINT_PORT_NOT_FOUND,
 ];
 
 // === impl Analysis ===
@@ -90,17 +89,17 @@ fn general(all: &[ServedIngress<'_>], settings: &[KeyReport], catalog: &Differen
 /// Returns whether the current controller behaves differently from what a finding describes. That is assumed for an
 /// unknown finding.
 fn changes_a_response(finding: &Finding, served: &ServedIngress<'_>) -> bool {
-    let has = |part: &str| finding.message.contains(part);
+    let has = |detail: &str| finding.has_detail(detail);
     if finding.code == FindingCode::RouteConflict {
         // The other two controllers also give a contested route or host to the older Ingress.
         return served.library == HAPROXYTECH;
     }
     let is_same = match finding.reason() {
         _ if is_rejection(finding) => false,
-        "IgnoredAnnotation" => !has("annotations of two controllers") && !has("defaultBackend of a canary"),
+        "IgnoredAnnotation" => !has(detail::CONFLICTING_KEYS) && !has(detail::CANARY_DEFAULT_BACKEND),
         "HostShared" | "WeakerAlternative" => true,
         // Without the Service, every controller returns 503. Without the certificate, it presents its default one.
-        "UnresolvedReference" if has("does not exist") || has("has no port") => true,
+        "UnresolvedReference" if has(detail::NOT_FOUND) || has(detail::PORT_NOT_FOUND) => true,
         _ => SAME_RESULT.into_iter().any(has),
     };
     !is_same
@@ -111,7 +110,7 @@ fn to_difference(finding: &Finding, served: &ServedIngress<'_>, catalog: &Differ
         CLOSED => "closed",
         LESS_PROTECTED => "global-protection",
         "GlobalSettingAdded" | "GlobalSettingLost" => "settings-of-class",
-        "LimitExceeded" if finding.message.contains("proxy-buffer-size") => "large-response-headers",
+        "LimitExceeded" if finding.has_detail(detail::HEADER_BUFFER_TOO_LARGE) => "large-response-headers",
         _ if finding.code == FindingCode::RouteConflict => "contested",
         _ => "not-applied",
     };

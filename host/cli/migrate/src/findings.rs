@@ -1,31 +1,32 @@
 //! Creates the findings of this command, and interprets those of a render.
 
-use haptic_model::{Finding, FindingCode, Severity};
+use haptic_model::{Finding, FindingCode, Severity, detail};
 
-use super::{
-    ingress::ParsedIngress,
-    objects::{is_name_character, split_name},
-};
+use super::{ingress::ParsedIngress, objects::split_name};
 
 pub(crate) const CLOSED: &str = "RouteClosed";
 pub(crate) const LESS_PROTECTED: &str = "LessProtected";
 pub(crate) const NOT_PERMITTED: &str = "ReferenceNotPermitted";
 
-/// Returns the annotation that a finding names as its cause.
+/// Returns the annotation that is itself the cause of a finding.
 pub(crate) fn finding_key(finding: &Finding) -> Option<&str> {
-    let (_, rest) = finding.message.split_once("annotation ")?;
-    let key = rest.split(|character: char| !character.is_ascii_alphanumeric() && !"-_./".contains(character)).next()?;
-    // A key may have no prefix, so the caller compares the result with its own keys.
-    Some(key)
+    // The cause of these is another object, or a list of keys that are classified already.
+    if finding.reference.is_some() || finding.has_detail(detail::UNENFORCED_KEYS) {
+        return None;
+    }
+
+    match finding.field_segments()[..] {
+        ["metadata", "annotations", key] => Some(key),
+        _ => None,
+    }
 }
 
-/// Returns the `NAMESPACE/NAME` that follows `kind` in a message.
-pub(crate) fn referenced<'a>(message: &'a str, kind: &str) -> Option<&'a str> {
-    message.split(&format!("{kind} ")).skip(1).find_map(|rest| {
-        let name =
-            rest.split(|character| character != '/' && !is_name_character(character)).next()?.trim_end_matches('.');
-        split_name(name).map(|_| name)
-    })
+/// Returns the `NAMESPACE/NAME` of the object that a finding refers to, if it has this kind and a valid name.
+pub(crate) fn referenced(finding: &Finding, kind: &str) -> Option<String> {
+    let object = finding.referenced(kind)?;
+    let name = format!("{}/{}", object.namespace, object.name);
+    split_name(&name)?;
+    Some(name)
 }
 
 /// Returns whether a finding means that its cause is not applied, or only in part.

@@ -79,15 +79,15 @@ impl Placeholders {
             .collect();
         let mut is_changed = false;
         findings.retain(|finding| {
-            let reference = self.kinds.iter().find_map(|kind| Some((*kind, referenced(&finding.message, kind)?)));
-            let reference = reference.filter(|(kind, name)| !self.known.contains(&(*kind, (*name).to_owned())));
+            let reference = self.kinds.iter().find_map(|kind| Some((*kind, referenced(finding, kind)?)));
+            let reference = reference.filter(|(kind, name)| !self.known.contains(&(*kind, name.clone())));
             match reference.filter(|_| finding.code == FindingCode::UnresolvedReference) {
                 None => return true,
-                Some(("Secret", name)) => is_changed |= self.secrets.insert(name.to_owned()),
+                Some(("Secret", name)) => is_changed |= self.secrets.insert(name),
                 // A missing Service matters only if it authenticates the requests.
                 Some((_, name)) if closed.contains(&finding.object) => {
-                    let port = finding.message.split_once("has no port ").and_then(|(_, rest)| rest.split(' ').next());
-                    let ports = self.services.entry(name.to_owned()).or_default();
+                    let port = finding.reference.as_ref().and_then(|reference| reference.port.as_deref());
+                    let ports = self.services.entry(name).or_default();
                     is_changed |= ports.insert(port.unwrap_or("80").to_owned());
                 }
                 Some(_) => {}

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use haptic_model::{Finding, FindingCode, ObjectRef, Severity};
+use haptic_model::{Finding, FindingCode, ObjectRef, Severity, detail};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -98,8 +98,8 @@ pub(crate) struct ClassCount {
     pub(crate) keys: usize,
 }
 
-/// The message prefixes of the findings that only list the keys of the classes `no-effect`, `unknown` and `skipped`.
-const IGNORED_KEYS: [&str; 2] = ["annotations without effect:", "annotations of another ingress controller have no"];
+/// The details of the findings that only list the keys of the classes `no-effect`, `unknown` and `skipped`.
+const IGNORED_KEYS: [&str; 2] = [detail::IGNORED_KEYS, detail::FOREIGN_KEYS];
 
 // === impl MigrationReport ===
 
@@ -188,7 +188,7 @@ impl IngressReport {
                 key.detail = None;
             }
         }
-        findings.retain(|finding| !IGNORED_KEYS.iter().any(|start| finding.message.starts_with(start)));
+        findings.retain(|finding| !IGNORED_KEYS.iter().any(|detail| finding.has_detail(detail)));
 
         let has_unsupported_key = keys.iter().any(|key| key.class == SupportClass::Unsupported);
         let closed = findings.iter().any(|finding| finding.reason() == CLOSED);

@@ -235,9 +235,10 @@ impl GlobalSettings {
                 continue;
             }
             let denied = findings.iter().filter(|finding| finding.reason() == NOT_PERMITTED);
-            let mut names: BTreeSet<_> = items(&self.context[setting]).iter().filter_map(Value::as_str).collect();
+            let mut names: BTreeSet<_> =
+                items(&self.context[setting]).iter().filter_map(Value::as_str).map(str::to_owned).collect();
             let before = names.len();
-            names.extend(denied.filter_map(|finding| referenced(&finding.message, kind)));
+            names.extend(denied.filter_map(|finding| referenced(finding, kind)));
             if names.len() > before {
                 self.context[setting] = json!(names);
                 notes.extend((before == 0).then(|| format!("Review {setting}: every namespace may use its {kind}s.")));

@@ -10,7 +10,7 @@ use haptic_convert::{
     ClusterSimulator, FindingCause, MigrationState, ObjectFinding, ObjectName, SimulationResult, TargetInstallation,
 };
 use haptic_explain::{EffectCache, RouteTracer};
-use haptic_model::{Finding, FindingCode};
+use haptic_model::{Finding, FindingCode, detail};
 use haptic_store::RawObject;
 use haptic_util::json::text;
 use serde_json::{Value, json};
@@ -150,10 +150,9 @@ fn objects(supporting_objects: &SupportingObjects, manifests: &ManifestsByName) 
     supporting_objects.objects.iter().cloned().chain(manifests.values().filter_map(object)).collect()
 }
 
-/// Classifies a finding by its message, because a conflict has the reason `RouteConflict` whether the other object is an
-/// Ingress or a route.
 fn finding_cause(finding: &Finding) -> FindingCause {
-    if finding.message.contains("Ingress") { FindingCause::Ingress } else { FindingCause::Other }
+    let is_shared_host = finding.has_detail(detail::INGRESS_OVERLAP) || finding.has_detail(detail::CLOSED_BY_NEIGHBOUR);
+    if is_shared_host || finding.referenced("Ingress").is_some() { FindingCause::Ingress } else { FindingCause::Other }
 }
 
 fn plugin_failures(rendering: &PreviewRender) -> impl Iterator<Item = String> {

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{Finding, ObjectRef, Rendered, Severity};
+use haptic_model::{Finding, ObjectRef, Rendered, Severity, detail};
 use haptic_render::Quarantined;
 use haptic_store::Snapshot;
 use route_list::Action;
@@ -25,7 +25,6 @@ use crate::{
 
 /// The reason of the libraries' warning that a skipped route with access control responds with 403.
 const CLOSED_REASON: &str = "RouteClosed";
-const SKIPPED_PREFIX: &str = "a route is skipped: ";
 
 #[derive(Clone, Default)]
 pub(crate) struct ExcludedRoutes {
@@ -176,16 +175,18 @@ impl ExcludedRoutes {
         };
         let shown: BTreeSet<_> =
             reported().filter(|entry| !is_replacement(entry)).map(|entry| &entry.rejection.finding).collect();
-        let skipped = shown
-            .into_iter()
-            .map(|reason| Finding { message: format!("{SKIPPED_PREFIX}{}", reason.message), ..reason.clone() });
-        others.chain(skipped).collect()
+        others.chain(shown.into_iter().map(skipped_route)).collect()
     }
+}
+
+fn skipped_route(reason: &Finding) -> Finding {
+    let message = format!("a route is skipped: {}", reason.message);
+    Finding { message, detail: Some(detail::ROUTE_SKIPPED.into()), ..reason.clone() }
 }
 
 /// Returns whether `findings` report a skipped route of the object that `reason` is about.
 pub(crate) fn is_skipped(reason: &Finding, findings: &[Finding]) -> bool {
-    findings.iter().any(|finding| finding.object == reason.object && finding.message.starts_with(SKIPPED_PREFIX))
+    findings.iter().any(|finding| finding.object == reason.object && finding.has_detail(detail::ROUTE_SKIPPED))
 }
 
 /// Returns whether a finding of the render reports an exclusion for this reason.
