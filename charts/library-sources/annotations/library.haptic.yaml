@@ -5,7 +5,7 @@ metadata:
   name: annotations
 spec:
   revision: "1"
-  requires: {libraries: [base, ingress, routing, route-policies, route-access, route-rules, annotation-routes], plugins: [routes]}
+  requires: {libraries: [base, ingress, routing, route-policies, route-access, route-rules, annotation-routes]}
   extraContext:
     default_annotations: {}
     shared_secrets: []

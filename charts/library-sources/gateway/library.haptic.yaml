@@ -6,7 +6,7 @@ metadata:
   name: gateway
 spec:
   revision: "1"
-  requires: {libraries: [base, ingress, routing, gateway-listeners, gateway-routes], plugins: [gateway-api]}
+  requires: {libraries: [base, ingress, routing, gateway-listeners, gateway-routes]}
   watchedResources:
     gatewayclasses:
       apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1beta1]

@@ -4,7 +4,7 @@ metadata:
   name: ingress
 spec:
   revision: "1"
-  requires: {libraries: [base], plugins: [routes]}
+  requires: {libraries: [base]}
   recommends: {libraries: [ssl]}
   watchedResources:
     ingresses:

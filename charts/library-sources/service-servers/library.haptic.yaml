@@ -4,7 +4,6 @@ metadata:
   name: service-servers
 spec:
   revision: "1"
-  requires: {plugins: [routes]}
   # The library `ingress` has the same two watches.
   watchedResources:
     services:

@@ -23,6 +23,7 @@ pub struct Dependency {
     pub name: String,
     /// `dev` or `build`, or `None` for a normal dependency.
     pub kind: Option<String>,
+    pub optional: bool,
 }
 
 #[derive(Deserialize)]
@@ -64,6 +65,9 @@ fn cargo(directory: &Path, arguments: &[&str]) -> Result<String> {
 impl Package {
     /// Returns the names of this package's dependencies, excluding dev and build dependencies.
     pub fn normal_dependencies(&self) -> impl Iterator<Item = &str> {
-        self.dependencies.iter().filter(|dependency| dependency.kind.is_none()).map(|found| found.name.as_str())
+        self.dependencies
+            .iter()
+            .filter(|dependency| dependency.kind.is_none())
+            .map(|found| found.name.as_str())
     }
 }

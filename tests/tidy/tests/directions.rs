@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 37] = [
+const HOST_CRATES: [(&str, &[&str], &str); 38] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -24,6 +24,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
         &["haptic-model", "haptic-store", "haptic-x509"],
         "templates read the store and call plugins through a model trait, so rendering cannot deploy anything",
     ),
+    ("haptic-translator", &["haptic-model"], "the translator reads and declares only through a model trait"),
     ("haptic-wasm-engine", &[], "the compiler of the built-in plugins is built before all other crates"),
     (
         "haptic-plugin-host",
@@ -243,6 +244,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
     (
         "haptic-command",
         &[
+            "haptic-translator",
             "haptic-config",
             "haptic-http-sources",
             "haptic-plugin-loader",
@@ -261,6 +263,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 37] = [
     (
         "haptic-migrate",
         &[
+            "haptic-translator",
             "haptic-config",
             "haptic-explain",
             "haptic-plugin-loader",
@@ -353,6 +356,11 @@ fn host_crates_use_only_allowed_dependencies() -> Result<()> {
         };
         seen += 1;
         for dependency in package.normal_dependencies().filter(|name| rules.contains_key(name)) {
+            // The feature `testing` registers the translator for the tests of the bundled libraries.
+            let is_optional = package.dependencies.iter().any(|found| found.name == dependency && found.optional);
+            if dependency == "haptic-translator" && is_optional {
+                continue;
+            }
             if dependency != "haptic-util" && !allowed.contains(&dependency) {
                 violations.push(format!("`{}` must not depend on `{dependency}`: {reason}", package.name));
             }

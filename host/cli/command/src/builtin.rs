@@ -1,11 +1,16 @@
-//! The first-party plugins and the request engine.
+//! The first-party plugins, the translator and the request engine.
 //!
 //! The binary's crate embeds them and registers them here. No other crate is recompiled when they change.
 
-use std::{collections::BTreeMap, sync::OnceLock};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
 
 use haptic_haproxy::engine::EngineModule;
+use haptic_model::translation::Translator;
 use haptic_plugin_host::EmbeddedModule;
+use haptic_translator::BundledTranslator;
 
 pub struct BuiltinModules {
     /// The plugins, keyed by `spec.module.builtin.name`.
@@ -18,6 +23,10 @@ static REGISTERED: OnceLock<BuiltinModules> = OnceLock::new();
 /// Sets the modules of this process. Only the first call has an effect.
 pub fn register(modules: impl FnOnce() -> BuiltinModules) {
     REGISTERED.get_or_init(modules);
+}
+
+pub fn translator() -> Arc<dyn Translator> {
+    Arc::new(BundledTranslator)
 }
 
 pub fn request_engine() -> &'static EngineModule {

@@ -177,7 +177,6 @@ fn configuration(
     let MigrationInput { configuration, .. } = migration.input;
     let Some(config) = configuration.configs.first() else {
         let ReplacementConfig { preview, settings, mut findings, vocabularies, .. } = migration.derive_config()?;
-        vocabularies.check()?;
         findings.retain(|finding| finding.reason() == LESS_PROTECTED);
         let note = "These objects need the chart values that `haptic migrate` prints for the same input.";
         document.notes.push(note.to_owned());

@@ -66,7 +66,6 @@ impl Migration<'_> {
         findings.extend(input.findings.iter().cloned());
         let values = settings.chart_values(&vocabularies, selection.chart_values(input, &controller, &mut notes));
         haproxy_settings.describe(&mut controller);
-        vocabularies.check()?;
         Ok(MigrationReport::new(controller, settings.reports, reports, general, &findings, notes, values))
     }
 
@@ -78,7 +77,7 @@ impl Migration<'_> {
         let loader = haptic_command::offline::plugin_loader()?;
         let find_library = |ingress| haproxy_settings.find_library(ingress, selection, controller);
         let known: Vec<_> = selection.ingresses.iter().map(find_library).collect();
-        let vocabularies = Vocabularies::used_by(input, selection, controller, &known, &loader);
+        let vocabularies = Vocabularies::used_by(input, selection, controller, &known);
         if vocabularies.nginx_prefix().is_none() {
             // An ingress-nginx in the same cluster serves none of these Ingresses.
             *controller = NginxInstallation::default();

@@ -1,14 +1,13 @@
-//! Classes annotation keys by the tables of the bundled libraries. The plugin `routes` decides which row reads a key.
+//! Classes annotation keys by the tables of the bundled libraries. The translator decides which row reads a key.
 
 use std::{
-    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     fmt,
 };
 
 use haptic_command::markdown::without_links;
 use haptic_config::BUNDLED_LIBRARIES;
-use haptic_plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader};
+use haptic_translator::{KeyResolution, Table, resolve_keys};
 use route_options::Key;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -22,16 +21,6 @@ use super::{
 pub(crate) struct Vocabularies {
     /// By rank.
     used: Vec<Vocabulary>,
-    plugin: BuiltinPlugin,
-    /// The first failure of the plugin, which invalidates the report.
-    error: RefCell<Option<BuiltinError>>,
-}
-
-/// The plugin's result for one key.
-#[derive(Default, Deserialize)]
-struct KeyResolution {
-    rank: Option<i64>,
-    winner: Option<String>,
 }
 
 /// An entry of the setting `annotation_vocabularies`.
@@ -94,7 +83,6 @@ impl Vocabularies {
         selection: &IngressSelection,
         controller: &NginxInstallation,
         known: &[Option<&str>],
-        loader: &PluginLoader,
     ) -> Self {
         let unknown = || {
             selection
@@ -121,19 +109,14 @@ impl Vocabularies {
                     && keys.iter().any(|key| vocabulary.unprefixed(key).is_some_and(|entry| entry.access)))
                 || (vocabulary.library == NGINX && may_be_nginx)
         });
-        let mut this = Self { used, plugin: loader.builtin("routes"), error: RefCell::default() };
+        let mut this = Self { used };
         // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
         if this.used.iter().all(|vocabulary| vocabulary.library == NATIVE) {
             let prefixed = keys.iter().filter(|key| key.contains('/')).map(|key| (key.clone(), String::new()));
-            let rank = this.resolve(&unused, &prefixed.collect()).into_values().find_map(|entry| entry.rank);
+            let rank = Self::resolve(&unused, &prefixed.collect()).into_values().find_map(|entry| entry.rank);
             this.used.extend(unused.into_iter().filter(|vocabulary| Some(vocabulary.rank) == rank));
         }
         this
-    }
-
-    /// Fails if any call of the plugin has failed.
-    pub(crate) fn check(&self) -> Result<(), BuiltinError> {
-        self.error.take().map_or(Ok(()), Err)
     }
 
     /// Returns the chart value `libraries`.
@@ -190,7 +173,7 @@ impl Vocabularies {
     pub(crate) fn classify(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<KeyReport> {
         let report = |class, detail: &str| Some(KeyReport::new(key, class, Some(detail.to_owned())));
         let prefixes = || self.used.iter().flat_map(|vocabulary| &vocabulary.prefixes);
-        let resolution = self.resolve(&self.used, annotations).remove(key).unwrap_or_default();
+        let resolution = Self::resolve(&self.used, annotations).remove(key).unwrap_or_default();
         if let Some(winner) = &resolution.winner {
             return report(SupportClass::Skipped, &format!("{winner} applies instead."));
         }
@@ -216,11 +199,11 @@ impl Vocabularies {
 
     /// Returns the option that one of `annotations` sets.
     pub(crate) fn option<'a>(&'a self, key: &'a str, annotations: &BTreeMap<String, String>) -> Option<&'a str> {
-        self.row(key, self.resolve(&self.used, annotations).get(key)?)?.option.as_deref().or(key.rsplit('/').next())
+        self.row(key, Self::resolve(&self.used, annotations).get(key)?)?.option.as_deref().or(key.rsplit('/').next())
     }
 
     pub(crate) fn restricts_access(&self, key: &str) -> bool {
-        let resolution = self.resolve(&self.used, &[(key.to_owned(), String::new())].into()).remove(key);
+        let resolution = Self::resolve(&self.used, &[(key.to_owned(), String::new())].into()).remove(key);
         self.row(key, &resolution.unwrap_or_default()).is_some_and(|entry| entry.access)
     }
 
@@ -228,29 +211,22 @@ impl Vocabularies {
         self.used.iter().find(|vocabulary| Some(vocabulary.rank) == resolution.rank)?.keys.get(strip_key_prefix(key))
     }
 
-    fn resolve(
-        &self,
-        tables: &[Vocabulary],
-        annotations: &BTreeMap<String, String>,
-    ) -> BTreeMap<String, KeyResolution> {
-        let reduced = |Vocabulary { rank, prefixes, fallback_prefixes, keys, .. }: &Vocabulary| {
-            let rows: BTreeMap<_, _> =
-                annotations.keys().filter_map(|key| keys.get_key_value(strip_key_prefix(key))).collect();
-            json!({ "rank": rank, "prefixes": prefixes, "fallback_prefixes": fallback_prefixes, "keys": rows })
-        };
-        // Without the values, Ingresses with the same keys share a cached result.
-        let keys: BTreeMap<_, _> = annotations.keys().map(|key| (key, "")).collect();
-        let input = json!({ "annotations": keys, "tables": tables.iter().map(reduced).collect::<Value>() });
-        self.plugin.call("haptic_annotation_precedence", &input).unwrap_or_else(|error| {
-            self.error.borrow_mut().get_or_insert(error);
-            BTreeMap::new()
-        })
+    fn resolve(tables: &[Vocabulary], annotations: &BTreeMap<String, String>) -> BTreeMap<String, KeyResolution> {
+        let tables: Vec<_> = tables.iter().map(|vocabulary| vocabulary.table_for(annotations)).collect();
+        resolve_keys(annotations.keys(), &tables)
     }
 }
 
 // === impl Vocabulary ===
 
 impl Vocabulary {
+    /// Returns the translator's table, with only the rows of these annotations.
+    fn table_for(&self, annotations: &BTreeMap<String, String>) -> Table {
+        let rows = annotations.keys().filter_map(|key| self.keys.get_key_value(strip_key_prefix(key)));
+        let rows = rows.map(|(name, row)| (name.clone(), row.clone())).collect();
+        Table::new(self.rank, self.prefixes.clone(), self.fallback_prefixes.clone(), rows)
+    }
+
     /// Returns the entry for a key without a prefix, if the vocabulary reads those.
     fn unprefixed(&self, key: &str) -> Option<&Key> {
         self.keys.get(key).filter(|_| self.fallback_prefixes.iter().any(|prefix| prefix == NO_PREFIX))

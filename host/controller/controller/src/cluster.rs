@@ -149,7 +149,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
     let gate = LoadContext {
         checker: Arc::new(ConfigCheckers::new(options.checkers)),
         loader: PluginLoader::new(options.plugin_host, options.builtin_plugins, modules.clone())
-.with_translator(options.translator),
+            .with_translator(options.translator),
         haproxy: options.haproxy,
         clock: options.clock.clone(),
         fetch_timeout: FETCH_TIMEOUT,

@@ -14,11 +14,11 @@ use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 use bytes::Bytes;
 use haptic_api as api;
 use haptic_config::{Candidate, NamedPlugin};
+use haptic_model::translation::Translator;
 use haptic_model::{
     Digest, Finding, FindingCode,
     traits::{Contract, FailurePolicy},
 };
-use haptic_model::translation::Translator;
 use haptic_plugin_fetch::{
     Cache, CacheError, DataSlot, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,
 };

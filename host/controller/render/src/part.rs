@@ -6,8 +6,9 @@ use haptic_model::{Finding, Severity, field_segments};
 use minijinja::{Error, State, Value, value::Kwargs};
 
 use crate::{
+    declare,
     failure::{self, Cause},
-    declare, functions, records,
+    functions, records,
     session::{self, Frame, safe, try_with, with},
 };
 

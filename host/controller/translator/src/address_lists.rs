@@ -7,8 +7,8 @@ pub(crate) mod config_maps;
 #[cfg(test)]
 mod tests;
 
+use crate::translation::{Finding, Reason, Result, Translation};
 use route_model::{AddressAction, Fragments, ListReference, MAX_NETWORKS, store_networks};
-use translation::{Finding, Reason, Result, Translation};
 
 use crate::options::Options;
 
@@ -34,7 +34,6 @@ pub(crate) fn store_long(translation: &mut Translation, options: &mut Options) -
         }
 
         // Storing is costly, and an attempt with missing lookups is repeated.
-        translation.wait()?;
         let reference = store(translation, networks.iter().map(String::as_str))?;
         *original = list.replace(vec![reference]);
     }

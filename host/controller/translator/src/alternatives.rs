@@ -8,7 +8,7 @@ pub(crate) mod satisfy;
 mod tests;
 pub(crate) mod tokens;
 
-use translation::{Finding, Reason, Translation};
+use crate::translation::{Finding, Reason, Translation};
 
 use crate::{annotations::fields, options::Options};
 

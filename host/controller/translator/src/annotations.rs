@@ -27,12 +27,12 @@ pub(crate) mod unhandled;
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Detail, Finding, Reason, Translation, annotation_field};
 use route_options::OptionGroup;
 use serde::Deserialize;
 use serde_json::Value;
-use translation::{Detail, Finding, Reason, Translation, annotation_field};
 
-pub(crate) use self::table::Table;
+pub use self::table::Table;
 use self::{
     pending::{LookupResults, PendingLookups},
     reader::TableReader,
@@ -126,7 +126,7 @@ struct ParseProgress {
 pub(crate) fn read(
     translation: &mut Translation,
     input: &mut AnnotationInput,
-) -> translation::Result<ParsedAnnotations> {
+) -> crate::translation::Result<ParsedAnnotations> {
     input.tables.sort_by_key(Table::rank);
     input.resolved = LookupResults::default();
     let (mut parsed, pending) = read_tables(input)?;

@@ -8,10 +8,10 @@ pub(crate) mod service_servers;
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Detail, Finding, Reason, Result, Stop, Translation, parse, to_text};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Detail, Finding, Reason, Result, Stop, Translation, parse, to_text};
 
 use self::{
     endpoints::{NearbyCopy, Server, Slice},

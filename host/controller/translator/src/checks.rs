@@ -10,10 +10,10 @@ pub(crate) mod ingress;
 pub(crate) mod limitations;
 mod settings;
 
+use crate::translation::{Detail, Finding, Query, Reason, Result, Translation};
 use route_model::Check;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use translation::{Detail, Finding, Query, Reason, Result, Translation};
 
 use self::settings::Secret;
 pub(crate) use self::settings::{PluginUse, find_problem, issuers};

@@ -3,10 +3,10 @@
 mod groups;
 mod position;
 
+use crate::translation::{Finding, Query, Reason, Stop, Translation, decode};
 use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json, value::RawValue};
-use translation::{Finding, Query, Reason, Stop, Translation, decode};
 
 pub(crate) use self::groups::EntryGroup;
 
@@ -41,13 +41,13 @@ enum Support {
 }
 
 /// Returns the map entries of a route, or those that close it.
-pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> translation::Result<Vec<EntryGroup>> {
+pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate::translation::Result<Vec<EntryGroup>> {
     let encoder = input.encoder;
     let route = input.route.get();
     let mut parsed = parse(route);
     if let Ok(parsed) = &mut parsed {
         let checks = input.checks.into_iter().map(|check| encoder.declare_check(translation, &parsed.name, check));
-        parsed.checks = checks.collect::<translation::Result<_>>()?;
+        parsed.checks = checks.collect::<crate::translation::Result<_>>()?;
     }
     match parsed.and_then(|parsed| encoder.groups(translation, parsed)) {
         Err(problem) if input.on_error == "fail" => Err(Stop::invalid(problem, FIX_ROUTE)),
@@ -91,7 +91,7 @@ impl Encoder {
         self,
         translation: &mut Translation,
         route: &str,
-    ) -> translation::Result<Vec<EntryGroup>> {
+    ) -> crate::translation::Result<Vec<EntryGroup>> {
         let groups = parse(route).and_then(|parsed| self.groups(translation, parsed));
         groups.or_else(|problem| self.close(translation, route, &problem))
     }
@@ -104,7 +104,12 @@ impl Encoder {
         Ok(groups::group_entries(entries, route.yields))
     }
 
-    fn close(self, translation: &mut Translation, route: &str, problem: &str) -> translation::Result<Vec<EntryGroup>> {
+    fn close(
+        self,
+        translation: &mut Translation,
+        route: &str,
+        problem: &str,
+    ) -> crate::translation::Result<Vec<EntryGroup>> {
         let groups = closed(route).and_then(|closed| self.groups(translation, closed));
         let groups = groups.map_err(|_| Stop::invalid(problem.to_owned(), FIX_ROUTE))?;
         let hint = "fix the object or the template; `haptic docs reference/routes` lists the fields";
@@ -122,7 +127,7 @@ impl Encoder {
         translation: &mut Translation,
         route: &str,
         mut check: Map<String, Value>,
-    ) -> translation::Result<Result<Check, String>> {
+    ) -> crate::translation::Result<Result<Check, String>> {
         let (kind, tenant, name) = match route.splitn(3, '/').collect::<Vec<_>>()[..] {
             _ if self.support != Support::Policies => return Ok(Err("it needs the library annotations".to_owned())),
             [tenant, name] if !tenant.is_empty() => ("Route", tenant, name),

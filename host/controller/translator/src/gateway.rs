@@ -1,6 +1,6 @@
-//! The filters with which the library `gateway` translates Gateway API.
+//! Translates Gateway API for the library `gateway`.
 //!
-//! Each stage is a snippet that calls one filter, and emits values that later stages read by key. Routes never read a
+//! Each stage is a snippet that calls one function, and emits values that later stages read by key. Routes never read a
 //! Gateway object, and backends never read a route. A change of a route therefore renders only the route, any new
 //! backend, and the status of its Gateway.
 //!
@@ -31,7 +31,6 @@
 //!
 //! In standalone mode, no API server has checked the types of the fields. Some fields are therefore parsed as plain
 //! JSON values, so that a wrong type invalidates only their own rule or listener instead of the whole object.
-#![forbid(unsafe_code)]
 
 mod certificates;
 mod claims;
@@ -51,50 +50,65 @@ mod tenants;
 #[cfg(test)]
 mod tests;
 
-use haptic_plugin_sdk::{Filter, NoConfig, TemplateFilters};
-
-/// The Gateway API filters. They have no configuration.
-pub struct GatewayApi;
-
-impl TemplateFilters for GatewayApi {
-    type Config = NoConfig;
-
-    const FILTERS: &'static [Filter<Self>] = translation::filters! {
-        "haptic_gateway_class" => translating(class::accept): "Accepts a GatewayClass.",
-        "haptic_gateway_claims" => translating(claims::claim_for_gateway): "Claims the ports and host names of a Gateway.",
-        "haptic_gateway_set_claims" => translating(claims::claim_for_set): "Claims those of a ListenerSet.",
-        "haptic_gateway_own_ports" => translating(ports::bind_own): "Binds each listener to its own port.",
-        "haptic_gateway_pod_ports" => translating(ports::bind_pod): "Assigns a pod port to each port of a Gateway.",
-        "haptic_gateway_port" => translating(ports::configure_port): "Selects the protocol and the client CAs of a port.",
-        "haptic_gateway_listeners" => translating(listeners::gateway_host_entries): "Validates the listeners of a Gateway.",
-        "haptic_gateway_set_listeners" => translating(listeners::set_host_entries): "Validates those of a ListenerSet.",
-        "haptic_gateway_policy" => translating(policies::publish_policy): "Validates a BackendTLSPolicy.",
-        "haptic_gateway_host_claims" => translating(tenants::claim_hosts): "Claims the host names of a route.",
-        "haptic_gateway_host_guard" => translating(tenants::wildcards::isolate_host): "Keeps a host from others' wildcards.",
-        "haptic_gateway_early_offer" => translating(tenants::sets::publish_listeners): "Offers listeners for early claims.",
-        "haptic_gateway_early_claims" => translating(tenants::sets::claim_early_hosts): "Claims hosts before listeners exist.",
-        "haptic_gateway_early_name" => translating(tenants::sets::reject_covering_wildcards): "Rejects ListenerSets that cover a host.",
-        "haptic_gateway_route" => translating(route::translate): "Translates a route of any kind.",
-        "haptic_gateway_closed_route" => translating(route::closed::close): "Closes a protected route that has failed.",
-        "haptic_gateway_neighbours" => translating(route::neighbours::compare): "Compares a route with others.",
-        "haptic_gateway_patterns" => translating(route::neighbours::report): "Reports the result on the route.",
-        "haptic_gateway_shared_tenant" => translating(sharing::claims::claim_for_tenant): "Claims hosts for a namespace.",
-        "haptic_gateway_shared_route" => translating(sharing::claims::claim_for_route): "Claims hosts on the shared ports.",
-        "haptic_gateway_shared_ingress" => translating(sharing::claims::claim_for_ingress): "Claims those of an Ingress.",
-        "haptic_gateway_holder" => translating(sharing::holders::assign_host): "Gives a host to a Gateway or the Ingresses.",
-        "haptic_gateway_route_hosts" => translating(sharing::holders::route_entries): "Serves the hosts that a route holds.",
-        "haptic_gateway_ingress_hosts" => translating(sharing::holders::ingress_entries): "Serves those of an Ingress.",
-        "haptic_gateway_moved_paths" => translating(sharing::moving::declare): "Serves paths of a half-moved host.",
-        "haptic_gateway_service" => translating(services::declare): "Declares the Service of a Gateway.",
-        "haptic_gateway_kept_service" => translating(services::keep): "Returns whether a Gateway keeps its Service.",
-        "haptic_gateway_status" => translating(statuses::write_gateway_status): "Declares the status of a Gateway.",
-        "haptic_gateway_set_status" => translating(statuses::write_set_status): "Declares that of a ListenerSet.",
-        "haptic_gateway_policy_status" => translating(policies::write_policy_status): "Declares that of a BackendTLSPolicy.",
-    };
-
-    fn new(_: NoConfig) -> Result<Self, String> {
-        Ok(Self)
-    }
-}
-
-haptic_plugin_sdk::export! { template_filters: GatewayApi }
+pub(crate) const FUNCTIONS: &[crate::Function] = crate::functions! {
+    // Accepts a GatewayClass.
+    "haptic_gateway_class" => class::accept,
+    // Claims the ports and host names of a Gateway.
+    "haptic_gateway_claims" => claims::claim_for_gateway,
+    // Claims those of a ListenerSet.
+    "haptic_gateway_set_claims" => claims::claim_for_set,
+    // Binds each listener to its own port.
+    "haptic_gateway_own_ports" => ports::bind_own,
+    // Assigns a pod port to each port of a Gateway.
+    "haptic_gateway_pod_ports" => ports::bind_pod,
+    // Selects the protocol and the client CAs of a port.
+    "haptic_gateway_port" => ports::configure_port,
+    // Validates the listeners of a Gateway.
+    "haptic_gateway_listeners" => listeners::gateway_host_entries,
+    // Validates those of a ListenerSet.
+    "haptic_gateway_set_listeners" => listeners::set_host_entries,
+    // Validates a BackendTLSPolicy.
+    "haptic_gateway_policy" => policies::publish_policy,
+    // Claims the host names of a route.
+    "haptic_gateway_host_claims" => tenants::claim_hosts,
+    // Keeps a host from others' wildcards.
+    "haptic_gateway_host_guard" => tenants::wildcards::isolate_host,
+    // Offers listeners for early claims.
+    "haptic_gateway_early_offer" => tenants::sets::publish_listeners,
+    // Claims hosts before listeners exist.
+    "haptic_gateway_early_claims" => tenants::sets::claim_early_hosts,
+    // Rejects ListenerSets that cover a host.
+    "haptic_gateway_early_name" => tenants::sets::reject_covering_wildcards,
+    // Translates a route of any kind.
+    "haptic_gateway_route" => route::translate,
+    // Closes a protected route that has failed.
+    "haptic_gateway_closed_route" => route::closed::close,
+    // Compares a route with others.
+    "haptic_gateway_neighbours" => route::neighbours::compare,
+    // Reports the result on the route.
+    "haptic_gateway_patterns" => route::neighbours::report,
+    // Claims hosts for a namespace.
+    "haptic_gateway_shared_tenant" => sharing::claims::claim_for_tenant,
+    // Claims hosts on the shared ports.
+    "haptic_gateway_shared_route" => sharing::claims::claim_for_route,
+    // Claims those of an Ingress.
+    "haptic_gateway_shared_ingress" => sharing::claims::claim_for_ingress,
+    // Gives a host to a Gateway or the Ingresses.
+    "haptic_gateway_holder" => sharing::holders::assign_host,
+    // Serves the hosts that a route holds.
+    "haptic_gateway_route_hosts" => sharing::holders::route_entries,
+    // Serves those of an Ingress.
+    "haptic_gateway_ingress_hosts" => sharing::holders::ingress_entries,
+    // Serves paths of a half-moved host.
+    "haptic_gateway_moved_paths" => sharing::moving::declare,
+    // Declares the Service of a Gateway.
+    "haptic_gateway_service" => services::declare,
+    // Returns whether a Gateway keeps its Service.
+    "haptic_gateway_kept_service" => services::keep,
+    // Declares the status of a Gateway.
+    "haptic_gateway_status" => statuses::write_gateway_status,
+    // Declares that of a ListenerSet.
+    "haptic_gateway_set_status" => statuses::write_set_status,
+    // Declares that of a BackendTLSPolicy.
+    "haptic_gateway_policy_status" => policies::write_policy_status,
+};

@@ -26,9 +26,9 @@ pub(crate) mod variables;
 
 use std::collections::BTreeSet;
 
+use crate::translation::{decode, non_empty, to_text};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use translation::{decode, non_empty, to_text};
 
 /// The fields of an Ingress that routes depend on. A field whose wrong type affects only its path is a JSON value.
 #[derive(Default, Deserialize)]

@@ -3,12 +3,12 @@
 mod choices;
 mod fields;
 
+use crate::translation::{distinct, to_text};
 use route_model::{Block, Header, PathType, Replacement};
 pub(crate) use route_options::Role;
 use route_options::{Inheritance, OptionName};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use serde_json::{Map, Value};
-use translation::{distinct, to_text};
 
 pub(crate) use self::{
     choices::{BackendProtocol, CertificateMode, IgnoreCase, ProxyProtocol, Satisfy, UserFormat},

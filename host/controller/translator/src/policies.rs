@@ -20,10 +20,10 @@ pub(crate) mod target;
 #[cfg(test)]
 mod tests;
 
+use crate::translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls};
 use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls};
 
 use crate::{
     address_lists::config_maps::{self, Loader},

@@ -1,11 +1,10 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use haptic_plugin_sdk::testing;
+use crate::translation::testing::{Translated, translate};
 use route_options::{AccessProperty, OptionName};
 use serde_json::{Value, json};
-use translation::testing::{Translated, translate};
 
-use crate::{Routes, checks::CheckFamily};
+use crate::checks::CheckFamily;
 
 fn merged(mut input: Value, fields: Value) -> Value {
     input.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
@@ -28,7 +27,7 @@ fn read(keys: Value, fields: Value) -> Translated {
         "metadata": { "namespace": "shop", "name": "web" }, "tables": tables(&keys), "settings": settings, "claimed": [],
         "defaults": {}, "default_annotations": {},
     });
-    translate::<Routes>("haptic_ingress_options", &merged(input, fields), &json!({}))
+    translate("haptic_ingress_options", &merged(input, fields), &json!({}))
 }
 
 /// Translates an Ingress with one path and no host. The value is its plan.
@@ -46,7 +45,7 @@ fn plan(options: Value, path: &str, world: Value) -> Translated {
     });
     let domain = json!({ "setting external_names cluster_domain": "cluster.local" });
 
-    let mut translated = translate::<Routes>("haptic_ingress", &input, &merged(domain, world));
+    let mut translated = translate("haptic_ingress", &input, &merged(domain, world));
     translated.value = translated.value["outline"]["plan"].take();
     assert!(translated.value.is_object(), "{:?}", translated.calls("fail"));
     translated
@@ -60,9 +59,25 @@ fn is_closed(plan: &Translated) -> bool {
     plan.value["paths"][0]["target"]["index"].is_null()
 }
 
+fn declare_route(target: &Value) -> Translated {
+    let route = json!({ "name": "shop/web", "hosts": ["a.test"], "targets": [target] });
+    let encoder = json!({ "normalize_paths": true, "support": "filters" });
+    let input = json!({ "route": route, "checks": [], "on_error": "close", "encoder": encoder });
+    translate("haptic_route", &input, &json!({}))
+}
+
 #[test]
-fn cases() {
-    testing::check_filter_cases::<Routes>(concat!(env!("CARGO_MANIFEST_DIR"), "/cases"));
+fn a_route_becomes_map_entries() {
+    let declared = declare_route(&json!({ "backend": "web" }));
+    let arguments = json!({ "value": "web|shop/web", "backends": ["web"] });
+    assert_eq!(declared.value, json!([[arguments, [["path-prefix.map", "a.test/"]]]]));
+}
+
+#[test]
+fn a_route_whose_policy_cannot_be_enforced_is_closed() {
+    let declared = declare_route(&json!({ "backend": "web", "policy": { "addresses": [["deny", "::1"]] } }));
+    assert_eq!(declared.value[1][0]["backends"], json!(["haptic-closed"]));
+    assert_eq!(declared.reasons(), ["RouteClosed"]);
 }
 
 #[test]
@@ -100,10 +115,10 @@ fn the_lowest_rank_wins_but_deny_lists_add_up() {
     assert_eq!(reading.value["options"], json!({ "retries": 1, "cors": true, "deny-list": ["::2", "::1"] }));
     assert_eq!(reading.reasons(), ["IgnoredAnnotation"]);
 
-    let input = json!({ "annotations": annotations, "tables": tables(&keys) });
-    let resolved = testing::call_filter::<Routes>(json!({}), "haptic_annotation_precedence", input, &[], &[]).unwrap();
-    let winners = ["a/retries", "b/retries", "b/deny-list", "ingress.kubernetes.io/deny-list"]
-        .map(|key| &resolved[key]["winner"]);
+    let tables: Vec<crate::Table> = serde_json::from_value(tables(&keys)).unwrap();
+    let resolved = crate::resolve_keys(annotations.as_object().unwrap().keys(), &tables);
+    let winners =
+        ["a/retries", "b/retries", "b/deny-list", "ingress.kubernetes.io/deny-list"].map(|key| &resolved[key].winner);
     assert_eq!(json!(winners), json!([null, "a/retries", null, "a/deny-list"]));
 }
 
@@ -211,7 +226,7 @@ fn backend(fields: Value, conditions: &[Value]) -> Translated {
         "slices": [{ "addressType": "IPv4", "ports": [{ "port": 8080 }], "endpoints": endpoints.collect::<Vec<_>>() }],
         "topology_mode": null, "own_rules": "", "haproxy": [3, 4], "use_app_protocol": true,
     });
-    translate::<Routes>("haptic_backend", &input, &json!({}))
+    translate("haptic_backend", &input, &json!({}))
 }
 
 #[test]
@@ -243,7 +258,7 @@ fn a_host_that_only_the_default_certificate_names_gets_no_entry() {
     let entries = |names: &[&str], subjects: &[&str]| {
         let metadata = json!({ "namespace": "shop", "name": "web" });
         let input = json!({ "metadata": metadata, "names": names, "subjects": subjects, "extra_hosts": {} });
-        translate::<Routes>("haptic_ingress_certificate", &input, &world).value
+        translate("haptic_ingress_certificate", &input, &world).value
     };
     let names = ["own.wide.test", "other.wide.test", "other.test"];
     assert_eq!(entries(&names, &["own.wide.test"])[0]["sni"], json!(["own.wide.test", "other.test"]));

@@ -143,7 +143,8 @@ impl PluginSet {
             blocking_mode: Enforcement::Enforce,
             filters: Arc::new(filters),
             request_checks: None,
-            route_filters: None, translator: None,
+            route_filters: None,
+            translator: None,
         })
     }
 

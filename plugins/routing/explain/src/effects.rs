@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::Translation;
 use request_engine::{Action, Decision, Field, HeaderEdits, Headers, ReplyBody, Subrequest};
 use route_model::Target;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use translation::Translation;
 
 use crate::{
     decision::{self, Protocol, Socket},
@@ -41,7 +41,7 @@ pub(crate) struct Effects {
 #[derive(Default, Serialize)]
 pub(crate) struct EffectDetails(BTreeMap<String, String>);
 
-pub(crate) fn list(translation: &mut Translation, probe: EffectsRequest) -> translation::Result<Effects> {
+pub(crate) fn list(translation: &mut Translation, probe: EffectsRequest) -> crate::translation::Result<Effects> {
     let render = &mut RenderLookups(translation);
     let frontend = Frontend::new(render, probe.request)?;
     let (scheme, protocol) = if frontend.sent.is_https { ("https", Protocol::Https) } else { ("http", Protocol::Http) };

@@ -42,7 +42,7 @@ pub(crate) struct Frontend {
 }
 
 impl Frontend {
-    pub(crate) fn new(render: &mut RenderLookups<'_>, mut sent: SentRequest) -> translation::Result<Self> {
+    pub(crate) fn new(render: &mut RenderLookups<'_>, mut sent: SentRequest) -> crate::translation::Result<Self> {
         let settings = read_settings(render);
         render.0.wait()?;
         // A client escapes bytes above 127.

@@ -13,6 +13,7 @@ mod route_list;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod translation;
 mod words;
 
 use haptic_plugin_sdk::{Filter, NoConfig, TemplateFilters};

@@ -1,9 +1,9 @@
 //! The lookups in a render. `host/controller/pipeline/src/lookups.rs` performs them.
 
+use crate::translation::{Query, Translation};
 use request_engine::{EngineError, GroupRanges};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Query, Translation};
 
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) struct MapEntry {
@@ -86,7 +86,7 @@ impl RenderLookups<'_> {
     }
 
     pub(crate) fn backend(&mut self, name: &str) -> Option<Backend> {
-        self.0.get(Query::new("backend", name, json!([]))).ok()?
+        self.0.get(Query::new("backend", name, json!([])))
     }
 
     fn entries(&mut self, kind: &'static str, map: &str, text: &str) -> Vec<MapEntry> {

@@ -1,9 +1,9 @@
 //! Traces a request, and summarizes the result.
 
+use crate::translation::Translation;
 use request_engine::{FoundRoute, host_names};
 use route_model::{CLOSED_BACKEND, Target};
 use serde::Serialize;
-use translation::Translation;
 
 use crate::{
     decision::{Action, Decision, EngineRun, Protocol, Socket},
@@ -36,12 +36,12 @@ pub(crate) struct Trace {
     listeners: Vec<ListenerRoutes>,
 }
 
-pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> translation::Result<Trace> {
+pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> crate::translation::Result<Trace> {
     let render = &mut RenderLookups(translation);
     let has_maps = PATH_MAPS.map(|map| render.has_map(map)).contains(&true);
     let frontend = Frontend::new(render, request)?;
     let names = host_names(frontend.sent.host.as_bytes()).map(|name| String::from_utf8_lossy(&name).into_owned());
-    let mut names = translation::distinct(names.collect());
+    let mut names = crate::translation::distinct(names.collect());
     let shared_gateway = frontend.find_shared_gateway(render).unwrap_or_default();
     let listeners = tables::listener_routes(render, &frontend, &names, shared_gateway.as_deref());
     names.retain(|name| !name.is_empty());

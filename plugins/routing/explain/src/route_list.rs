@@ -6,10 +6,10 @@
 mod policy;
 mod settings;
 
+use crate::translation::Translation;
 use ::route_list::{Action, Backend, DeclaredRoute, HttpsUse, Route};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;
-use translation::Translation;
 
 use self::{policy::TargetPolicy, settings::RouteListSettings};
 use crate::{
@@ -57,7 +57,7 @@ struct ObjectReader<'a> {
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<RouteListSources> {
+pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> crate::translation::Result<RouteListSources> {
     let render = &mut RenderLookups(translation);
     let services = list::tcp_services(render).into_iter();
     let maps = list::ROUTE_MAPS.into_iter().filter(|map| *map != CLOSED_PATHS);
@@ -73,7 +73,7 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translati
 pub(crate) fn routes(
     translation: &mut Translation,
     (settings, entries): (RouteListSettings, Vec<DeclaredEntry>),
-) -> translation::Result<Vec<DeclaredRoute>> {
+) -> crate::translation::Result<Vec<DeclaredRoute>> {
     let render = &mut RenderLookups(translation);
     let listeners = listeners::find(render, &entries);
     render.0.wait()?;

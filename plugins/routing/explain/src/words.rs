@@ -217,7 +217,7 @@ impl Sentences {
     }
 
     fn add_names<'a>(&mut self, start: &str, names: impl Iterator<Item = &'a String>) {
-        let names = translation::distinct(names.cloned().collect());
+        let names = crate::translation::distinct(names.cloned().collect());
         self.add_if(!names.is_empty(), &format!("{start} {}", names.join(", ")));
     }
 }

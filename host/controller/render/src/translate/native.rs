@@ -15,7 +15,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
 use super::{Call, lookups::Query, write_json};
-use crate::{failure::Cause, fallback::OpenFallback, filters::METERED_BYTES_PER_FUEL, part::{self, OpenPart}};
+use crate::{
+    failure::Cause,
+    fallback::OpenFallback,
+    filters::METERED_BYTES_PER_FUEL,
+    part::{self, OpenPart},
+};
 
 /// The limit for a function's input, for its result, and for the result of a lookup.
 const MAX_JSON_BYTES: usize = 16 << 20;
@@ -33,7 +38,12 @@ enum OpenBlock {
     Part(OpenPart),
 }
 
-pub(super) fn run(translator: &dyn Translator, state: &mut State, function: &str, input: &[u8]) -> Result<Value, Error> {
+pub(super) fn run(
+    translator: &dyn Translator,
+    state: &mut State,
+    function: &str,
+    input: &[u8],
+) -> Result<Value, Error> {
     charge(state, input.len())?;
     let input = str::from_utf8(input).expect("JSON is UTF-8");
 

@@ -1,9 +1,9 @@
 //! The address lists in ConfigMaps. An option names one as `NAMESPACE/NAME[:KEY]`.
 
+use crate::translation::{Finding, Query, Reason, Result, Translation};
 use route_model::{MAX_NETWORKS, text};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use translation::{Finding, Query, Reason, Result, Translation};
 
 use crate::{ingress::references::References, options::Options};
 
@@ -103,7 +103,6 @@ fn load(translation: &mut Translation, source: &str) -> Result<LoadedList> {
     let unresolved = |message: String, hint: &str| -> LoadedList {
         Err(ListProblem::new(Reason::UnresolvedReference, message, hint))
     };
-    translation.wait()?;
 
     if !exists {
         let message = format!("ConfigMap {config_map} does not exist, or is not watched");

@@ -1,10 +1,10 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use crate::translation::testing::{Translated, translate};
 use route_model::{AddressAction, MAX_NETWORKS};
 use serde_json::{Value, json};
-use translation::testing::{Translated, translate};
 
-use crate::{Routes, options::Options};
+use crate::options::Options;
 
 fn networks(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("10.{}.{}.1", number / 256, number % 256)).collect()
@@ -29,7 +29,7 @@ fn read_policy(option: &str, value: &Value, mut world: Value) -> Translated {
     let field = &crate::annotations::fields::option_path(option)["spec.".len()..];
     let input =
         json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value }, "settings": settings });
-    translate::<Routes>("haptic_policy_options", &input, &world)
+    translate("haptic_policy_options", &input, &world)
 }
 
 fn is_closed(policy: &Translated) -> bool {

@@ -1,7 +1,7 @@
 //! Warns about uses of `satisfy: any` that weaken access control in ways that the user may not intend.
 
+use crate::translation::{Translation, to_text};
 use route_model::regex;
-use translation::{Translation, to_text};
 
 use super::{Notation, warn};
 use crate::options::{OptionMap, Options, Satisfy};

@@ -1,9 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use crate::translation::testing::{Translated, translate};
 use serde_json::{Value, json};
-use translation::testing::{Translated, translate};
-
-use crate::Routes;
 
 fn merged(mut object: Value, fields: &Value) -> Value {
     object.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
@@ -21,7 +19,7 @@ fn warnings(translated: &Translated) -> usize {
 /// Counts the findings of the setting `default_annotations` with these options.
 fn count_warnings(options: &Value) -> usize {
     let world = json!({ "first annotation-defaults": options });
-    warnings(&translate::<Routes>("haptic_default_checks", &json!({ "namespace": "haptic" }), &world))
+    warnings(&translate("haptic_default_checks", &json!({ "namespace": "haptic" }), &world))
 }
 
 #[test]
@@ -116,6 +114,6 @@ fn a_restriction_that_another_source_makes_optional_is_reported() {
         });
         let annotations = merged(annotations, &json!({ "haptic.rs/route-policy": "a, b" }));
         let input = json!({ "namespace": "shop", "name": "web", "annotations": annotations, "reports": true });
-        assert_eq!(warnings(&translate::<Routes>("haptic_policy_annotations", &input, &world)), expected, "{input}");
+        assert_eq!(warnings(&translate("haptic_policy_annotations", &input, &world)), expected, "{input}");
     }
 }

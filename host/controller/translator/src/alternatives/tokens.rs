@@ -2,7 +2,7 @@
 
 use std::slice;
 
-use translation::{Translation, distinct};
+use crate::translation::{Translation, distinct};
 
 use super::{Notation, warn};
 use crate::{

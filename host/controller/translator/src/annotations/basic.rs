@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::{FIX_ANNOTATION, Finding, Reason, to_text};
 use route_model::text;
-use translation::{FIX_ANNOTATION, Finding, Reason, to_text};
 
 use super::{
     reader::{excerpt, matches_ascii},

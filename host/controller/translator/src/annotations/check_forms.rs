@@ -1,11 +1,11 @@
 //! The forms of the options for checks. Each parser returns `None` for an invalid value.
 
+use crate::translation::parse;
 use route_model::{
     Header,
     text::{is_line, is_lower_word, is_word},
 };
 use serde_json::Value;
-use translation::parse;
 
 use super::{
     claims::is_claim,

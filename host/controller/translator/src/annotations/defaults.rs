@@ -1,10 +1,10 @@
 //! The setting `default_annotations`.
 
+use crate::translation::{Query, Result, Stop, Translation};
 use route_model::{AddressAction, Policy};
 use route_options::OptionGroup;
 use serde::Deserialize;
 use serde_json::json;
-use translation::{Query, Result, Stop, Translation};
 
 use super::{AnnotationInput, AnnotationSettings, Origin, Table};
 use crate::{

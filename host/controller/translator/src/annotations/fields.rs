@@ -1,9 +1,9 @@
 //! Finds the key of the native table for each field of a RoutePolicy, and checks the field's type. The value stays as
 //! it is, and the form of the key validates it.
 
+use crate::translation::{Finding, Query, Result, Translation, to_text};
 use route_options::{Form, Key, OptionName, field_name, key_name};
 use serde_json::Value;
-use translation::{Finding, Query, Result, Translation, to_text};
 
 use super::{forms::words, table::Table};
 use crate::options::OptionMap;
@@ -47,7 +47,6 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
     let names: Vec<String> = fields.keys().map(|field| key_name(field)).collect();
     let mut converted =
         ConvertedFields { tables: translation.get(Query::tables(&names))?, ..ConvertedFields::default() };
-    translation.wait()?;
     converted.tables.retain(Table::is_native);
     for ((field, value), name) in fields.iter().zip(names) {
         let path = format!("spec.{field}");

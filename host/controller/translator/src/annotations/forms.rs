@@ -1,12 +1,12 @@
 //! The forms of annotation values. Each parser returns `None` for an invalid value.
 
+use crate::translation::distinct;
 use route_model::{
     Header, MAX_NETWORKS, Replacement, pattern, regex,
     text::{is_host, is_line, is_lower_word, is_network, is_word, word_prefix},
 };
 use route_options::{Form, FormName};
 use serde_json::{Value, json};
-use translation::distinct;
 use values::Multiples;
 
 use super::{

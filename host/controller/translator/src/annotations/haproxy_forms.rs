@@ -1,12 +1,12 @@
 //! The forms of the HAProxy controllers' annotations, which borrow HAProxy's own syntax.
 
+use crate::translation::{distinct, pair};
 use route_model::{
     Header, Replacement, pattern, regex,
     text::{is_line, is_word},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{distinct, pair};
 
 use super::{
     AnnotationInput,

@@ -1,7 +1,7 @@
 //! Combines the keys of haproxy-ingress into options.
 
+use crate::translation::{Finding, Reason, non_empty, pair};
 use route_model::{Header, PathType, regex};
-use translation::{Finding, Reason, non_empty, pair};
 
 use super::{haproxy_forms::AllowList, reader::TableReader};
 use crate::{

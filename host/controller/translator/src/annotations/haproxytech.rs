@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
+use crate::translation::{Finding, Reason, distinct, non_empty};
 use ipnet::IpNet;
-use translation::{Finding, Reason, distinct, non_empty};
 
 use super::{Origin, reader::TableReader};
 use crate::options::{BackendProtocol, OptionMap, Options, Rate, extend_list, fields, is_on, positive};

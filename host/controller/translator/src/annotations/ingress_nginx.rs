@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Detail, FIX_ANNOTATION, Finding, Reason, pair, to_text};
 use route_model::{Replacement, pattern, regex};
-use translation::{Detail, FIX_ANNOTATION, Finding, Reason, pair, to_text};
 
 use super::{Origin, forms, list_source::ListSource, nginx_snippets, reader::TableReader};
 use crate::{

@@ -1,7 +1,7 @@
 //! Finds the annotations that are written as labels.
 
+use crate::translation::{Finding, Query, Reason, Result, Translation};
 use serde_json::Value;
-use translation::{Finding, Query, Reason, Result, Translation};
 
 use super::{basic, fields::PREFIX, restricting::suggests_restriction};
 use crate::options::OptionMap;

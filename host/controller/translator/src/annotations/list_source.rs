@@ -1,8 +1,8 @@
 //! The items of a list, from the text of an annotation or from a field of a RoutePolicy. The forms validate the items,
 //! so both sources have the same rules.
 
+use crate::translation::pair;
 use serde_json::Value;
-use translation::pair;
 
 use super::forms::{lines, words};
 

@@ -1,9 +1,9 @@
 //! Turns the results of the plugin `nginx` into options and findings.
 
+use crate::translation::{Finding, Reason, distinct};
 use route_model::{Block, Rule, regex, text::word_prefix};
 use serde::Deserialize;
 use serde_json::Value;
-use translation::{Finding, Reason, distinct};
 
 use super::{Origin, fields, ingress_nginx::Parameters, reader::TableReader};
 use crate::options::Options;

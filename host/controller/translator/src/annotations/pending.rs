@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Query, Result, Translation, parse};
 use serde_json::{Value, json};
-use translation::{Query, Result, Translation, parse};
 
 use super::{AnnotationInput, nginx_snippets::Snippet};
 use crate::ingress::{Path, ServiceRef, Spec};
@@ -62,12 +62,10 @@ impl PendingLookups {
             let query = Query::filter("nginx_snippet", json!([text, context])).field(&["variables"]);
             variables.extend(translation.get::<Vec<String>>(query)?);
         }
-        translation.wait()?;
         for (context, text) in self.snippets {
             let snippet = translation.value(Query::filter("nginx_snippet", json!([text, context, variables])));
             resolved.snippets.extend(parse::<Option<Snippet>>(&snippet)?.map(|snippet| (context, snippet)));
         }
-        translation.wait()?;
         Ok(LookupResults { variables, ..resolved })
     }
 }

@@ -2,10 +2,10 @@
 
 use std::{cell::RefCell, collections::BTreeMap};
 
+use crate::translation::{FIX_ANNOTATION, Finding, Reason};
 use route_model::{Regex, regex};
 use route_options::{Class, Form, FormName, Key};
 use serde_json::{Value, json};
-use translation::{FIX_ANNOTATION, Finding, Reason};
 
 use super::{
     AnnotationInput, Origin, ParseProgress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,

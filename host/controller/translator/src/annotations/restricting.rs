@@ -1,32 +1,17 @@
 //! Finds annotations that restrict access but that nothing enforces. It does not parse them into options.
 
-use route_model::{regex, text};
-use serde::Deserialize;
-use serde_json::Value;
-use translation::{
-    Result, Translation, controller_key_name,
+use crate::translation::{
+    controller_key_name,
     policies::{names_a_check, names_a_policy},
     to_text,
 };
+use route_model::{regex, text};
+use serde_json::Value;
 
 use super::fields::PREFIX;
-use crate::options::{OptionMap, restricts};
+use crate::options::restricts;
 
 const GO_HAPTIC_PREFIX: &str = "haproxy-haptic.org/";
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RestrictionInput {
-    annotations: OptionMap,
-}
-
-/// Returns the keys that restrict access, for an object whose annotations no table reads. The plugin `gateway-api` calls
-/// it for routes.
-#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn unenforced(_: &mut Translation, input: RestrictionInput) -> Result<Vec<String>> {
-    let restrictions = input.annotations.into_iter().filter(|(key, value)| suggests_restriction(key, value));
-    Ok(restrictions.map(|(key, _)| key).collect())
-}
 
 /// Returns whether the name or the text of an annotation suggests that it restricts access.
 pub(crate) fn suggests_restriction(key: &str, value: &Value) -> bool {

@@ -18,7 +18,7 @@ const NO_PREFIX: &str = "/";
 /// The library's schema for the setting rejects unknown fields.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Table {
+pub struct Table {
     rank: i64,
     prefixes: Vec<String>,
     fallback_prefixes: Vec<String>,
@@ -68,7 +68,7 @@ pub(super) fn candidates<'a>(
             shadowed.insert(key.clone(), twin);
         } else {
             let items = value.as_array().filter(|_| prefix == PREFIX).map(Vec::as_slice);
-            let text = if matches!(items, Some([])) { String::new() } else { translation::to_text(value) };
+            let text = if matches!(items, Some([])) { String::new() } else { crate::translation::to_text(value) };
             found.push(Annotation { key, prefix, name, text, items });
         }
     }
@@ -106,6 +106,11 @@ impl Annotation<'_> {
 // === impl Table ===
 
 impl Table {
+    /// Creates a table that only names its keys.
+    pub fn new(rank: i64, prefixes: Vec<String>, fallback_prefixes: Vec<String>, keys: BTreeMap<String, Key>) -> Self {
+        Self { rank, prefixes, fallback_prefixes, keys, ..Self::default() }
+    }
+
     pub(super) fn rank(&self) -> i64 {
         self.rank
     }

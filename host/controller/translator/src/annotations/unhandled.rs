@@ -1,13 +1,13 @@
 //! The annotations that no loaded library implements.
 
-use route_model::regex;
-use serde::Deserialize;
-use serde_json::json;
-use translation::{
+use crate::translation::{
     Detail, Finding, Query, Reason, Result, Translation, annotation_field, controller_key_name,
     policies::{POLICY_ANNOTATION, names_a_check, names_a_policy},
     to_text,
 };
+use route_model::regex;
+use serde::Deserialize;
+use serde_json::json;
 
 use super::{basic, restricting::restricts_in_go_haptic};
 use crate::options::{self, OptionMap};

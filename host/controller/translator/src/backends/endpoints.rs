@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
+use crate::translation::{Detail, Finding, Query, Reason, Result, Translation, decode, to_text};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Detail, Finding, Query, Reason, Result, Translation, decode, to_text};
 
 use super::{BackendInput, BackendKind, Outage, ResolvedBackend, ServiceSpec, rules::HaproxyVersion, shortened};
 use crate::{

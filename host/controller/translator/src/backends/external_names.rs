@@ -1,7 +1,7 @@
 //! The names of ExternalName Services. HAProxy's resolver has no search domains.
 
+use crate::translation::{Finding, Query, Reason, Result, Stop, Translation, to_text};
 use route_model::text;
-use translation::{Finding, Query, Reason, Result, Stop, Translation, to_text};
 
 use super::{Backend, Outage, ServiceSpec};
 

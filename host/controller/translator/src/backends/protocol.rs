@@ -1,7 +1,7 @@
 //! The server keywords for the protocol of a backend. Lookups declare its CAs and client certificates.
 
+use crate::translation::{Detail, Finding, Query, Reason, Result, Translation, to_text};
 use serde_json::{Value, json};
-use translation::{Detail, Finding, Query, Reason, Result, Translation, to_text};
 
 use super::{Backend, BackendInput, BackendKind, GatewayUse, Outage, ServicePort, into_map};
 use crate::{
@@ -176,7 +176,6 @@ impl Connection<'_> {
         let query =
             |port| Query::first("gateway-policies", json!([self.backend.namespace, self.backend.service, port]));
         let policies = [self.port.name.as_str().unwrap_or_default(), ""].map(|port| translation.value(query(port)));
-        translation.wait()?;
         Ok(policies.into_iter().find(|policy| !policy.is_null()).unwrap_or_default())
     }
 

@@ -1,8 +1,8 @@
 //! The rules in which a backend differs from a plain one. The snippet `_backend-rules` prints them.
 
+use crate::translation::{non_empty, pair};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use translation::{non_empty, pair};
 
 use super::{Backend, BackendKind};
 use crate::{is_default, options::Options};

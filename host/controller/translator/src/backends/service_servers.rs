@@ -1,8 +1,8 @@
 //! The servers that the macro `service_servers` writes into an operator's own backend.
 
+use crate::translation::{Finding, Reason, Result, Translation, to_text};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use translation::{Finding, Reason, Result, Translation, to_text};
 
 use super::{
     Backend, BackendInput, BackendKind, ServicePort, ServiceSpec,

@@ -1,7 +1,7 @@
 //! The option `firewall`. An external agent runs the check, so it is not declared for the request host.
 
+use crate::translation::{Finding, Query, Reason, Result, Translation, to_text};
 use route_model::Check;
-use translation::{Finding, Query, Reason, Result, Translation, to_text};
 
 use super::{CheckStage, DeclaredCheck};
 use crate::options::OptionMap;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use route_model::{Filters, Match, OuterPolicy, Target};
-use serde_json::json;
-use translation::{
+use crate::translation::{
     Finding, Metadata, Query, Reason, Result, Translation,
     callbacks::{self, Callback, match_length},
     distinct,
 };
+use route_model::{Filters, Match, OuterPolicy, Target};
+use serde_json::json;
 
 use super::{CheckFamily, CheckOwner, DeclaredCheck};
 use crate::{
@@ -54,7 +54,6 @@ impl IngressChecks {
         }
         if !CheckFamily::from_options(options).is_empty() {
             policy_checks = policies::ingress::checks(translation, namespace, name, named_policies)?;
-            translation.wait()?;
         }
         let (defaults, mut own) = match (defaults, policy_checks) {
             (Ok(defaults), Ok(own)) => (defaults, own),

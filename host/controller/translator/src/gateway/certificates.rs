@@ -1,9 +1,9 @@
 //! References to TLS Secrets and CA certificates.
 
+use crate::translation::{Authority, KeyPair, Query, Reason, Result, Revocations, Translation};
 use serde::{Deserialize, Serialize};
-use translation::{Authority, KeyPair, Query, Reason, Result, Revocations, Translation};
 
-use crate::{conditions::Problem, objects::Reference, permissions::Referrer};
+use crate::gateway::{conditions::Problem, objects::Reference, permissions::Referrer};
 
 /// The resource, namespace and name of a Secret or ConfigMap whose text the templates read.
 #[derive(Clone, Serialize, Deserialize)]

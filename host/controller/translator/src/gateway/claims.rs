@@ -1,11 +1,11 @@
 //! Accepts Gateways and ListenerSets, and claims their ports and host names.
 
+use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 
-use crate::{
+use crate::gateway::{
     certificates::check_key_pair,
     conditions::{Problem, report_failure},
     objects::{GatewayInput, GatewaySpec, Listener, ProtocolFamily, Reference, read},
@@ -53,7 +53,7 @@ pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInp
         namespace: metadata.namespace.clone(),
         allowed_sets: spec.allowed_listeners.namespaces("None"),
         frontend_tls: spec.tls["frontend"].clone(),
-        minimum_tls_version: metadata.annotation(MINIMUM_TLS_VERSION).map(translation::to_text),
+        minimum_tls_version: metadata.annotation(MINIMUM_TLS_VERSION).map(crate::translation::to_text),
         ..Gateway::default()
     };
     gateway.read_addresses(&spec);
@@ -130,7 +130,7 @@ pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) 
 
 /// Returns the listener host names that are wider than `host`: its wildcards, and then the empty name.
 pub(crate) fn wider_hosts(host: &str) -> impl Iterator<Item = String> {
-    crate::permissions::with_wildcards(host).chain([String::new()]).filter(move |wider| wider != host)
+    crate::gateway::permissions::with_wildcards(host).chain([String::new()]).filter(move |wider| wider != host)
 }
 
 fn claim_hosts<'a>(

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Phase, Query, Reason, Result, Translation};
 use serde_json::{Map, Value, json};
-use translation::{Phase, Query, Reason, Result, Translation};
 
-use crate::{
+use crate::gateway::{
     conditions::{ACCEPTED, Conditions, Problem},
     objects::{GROUP, GatewayInput, read},
 };

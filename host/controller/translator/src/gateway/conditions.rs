@@ -1,8 +1,8 @@
 //! The conditions of a status.
 
+use crate::translation::{Finding, Phase, Reason, Translation};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Phase, Reason, Translation};
 
 /// The reason and the message of a condition that is not in its healthy state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

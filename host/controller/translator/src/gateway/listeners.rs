@@ -5,13 +5,13 @@ mod certificates;
 mod tests;
 mod validation;
 
+use crate::translation::{Query, Reason, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Query, Reason, Result, Translation};
 
 pub(crate) use self::certificates::{KeyPair, MAX_EXCLUSIONS, closest_certificates};
-use crate::{
+use crate::gateway::{
     claims::{Gateway, ListenerOwner, ListenerSet},
     conditions::{Problem, report_failure},
     objects::{

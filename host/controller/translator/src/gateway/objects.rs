@@ -1,10 +1,10 @@
 //! The input of every filter, and the fields of Gateways and ListenerSets.
 
+use crate::translation::{Metadata, Result, parse, without_nulls};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
-use translation::{Metadata, Result, parse, without_nulls};
 
-use crate::sharing::SharingSettings;
+use crate::gateway::sharing::SharingSettings;
 
 pub(crate) const GROUP: &str = "gateway.networking.k8s.io";
 

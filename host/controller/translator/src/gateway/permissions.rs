@@ -1,10 +1,10 @@
 //! ReferenceGrants, namespace selectors and the scope of host names.
 
+use crate::translation::{Query, Reason, Translation};
 use route_model::regex;
 use serde_json::Value;
-use translation::{Query, Reason, Translation};
 
-use crate::{
+use crate::gateway::{
     conditions::Problem,
     objects::{GROUP, items},
 };

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Finding, Phase, Query, Reason, Result, Stop, Translation, to_text};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Phase, Query, Reason, Result, Stop, Translation, to_text};
 
-use crate::{
+use crate::gateway::{
     certificates::{CaSource, check_ca_references},
     conditions::{ACCEPTED, Conditions, Problem, RESOLVED_REFS},
     objects::{GROUP, GatewayInput, Reference, items, read},

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::translation::{Query, Reason, Result, Translation, parse};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Query, Reason, Result, Translation, parse};
 
-use crate::{
+use crate::gateway::{
     certificates::{CaSource, check_ca_references},
     claims::{Gateway, ListenerOwner},
     conditions::Problem,
@@ -216,7 +216,6 @@ fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result
     for key in translation.get::<Vec<Value>>(Query::keys("_gateway-set-port-requests", json!([])))? {
         set_requests.extend(translation.get::<Option<_>>(Query::first("_gateway-set-port-requests", key))?);
     }
-    translation.wait()?;
     set_requests.sort();
     requests.extend(set_requests.into_iter().map(|(_, request)| request));
     let mut seen = BTreeSet::new();

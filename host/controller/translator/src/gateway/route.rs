@@ -14,19 +14,19 @@ mod size;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use route_model::{CLOSED_BACKEND, Match, Operator, Subject, Target, Test};
-use serde::Serialize;
-use serde_json::{Value, json};
-use translation::{
+use crate::translation::{
     Finding, Metadata, Result, Stop, Translation, non_empty,
     policies::{Attached, attached, report_use},
 };
+use route_model::{CLOSED_BACKEND, Match, Operator, Subject, Target, Test};
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use self::{
     access::RouteAccess, callbacks::Callback, converted::IngressInheritance, parents::Attachment,
     problems::RouteProblems,
 };
-use crate::{
+use crate::gateway::{
     objects::{GatewayInput, GatewaySettings, items, read},
     rule::{self, ListenerPort, RouteKind, TranslatedRule},
     sharing::moving::SharedRule,
@@ -86,7 +86,6 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
     route.inheritance = IngressInheritance::read(translation, &route.metadata)?;
     let (mut parents, attachments) = route.attach(translation)?;
     route.has_certificate = attachments.iter().any(Attachment::has_certificate);
-    translation.wait()?;
     if parents.is_empty() {
         return Ok(Vec::new());
     }

@@ -11,10 +11,10 @@ mod settings;
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Query, Reason, Result, Translation, parse, policies::Effect};
 use route_model::{AccessControl, CLOSED_BACKEND, Filters, Match, Target};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use translation::{Query, Reason, Result, Translation, parse, policies::Effect};
 
 pub(crate) use self::filters::ListenerPort;
 use self::{
@@ -22,7 +22,7 @@ use self::{
     matches::RuleMatch,
     settings::{Retry, RuleSettings, Timeouts},
 };
-use crate::{conditions::Problem, objects::read, route::RouteScope};
+use crate::gateway::{conditions::Problem, objects::read, route::RouteScope};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum RouteKind {
@@ -43,7 +43,7 @@ struct NamedValue {
 impl NamedValue {
     /// Returns the value without the line break with which a block scalar of YAML ends.
     fn header_value(&self) -> String {
-        translation::to_text(&self.value).trim_matches(['\r', '\n']).to_owned()
+        crate::translation::to_text(&self.value).trim_matches(['\r', '\n']).to_owned()
     }
 }
 
@@ -91,8 +91,8 @@ pub(crate) struct TranslatedRule {
     pub(crate) has_access_control: bool,
 }
 
-struct RuleTranslator<'a, 'b> {
-    translation: &'a mut Translation,
+struct RuleTranslator<'a, 'b, 'unit> {
+    translation: &'a mut Translation<'unit>,
     scope: &'a mut RouteScope<'b>,
     field: &'a str,
     rule: &'a Rule,
@@ -144,7 +144,7 @@ fn first_of_each(entries: &[NamedValue], name: fn(&str) -> String) -> Vec<(Strin
     entries.iter().map(|entry| (name(&entry.name), entry)).filter(|(name, _)| seen.insert(name.clone())).collect()
 }
 
-impl RuleTranslator<'_, '_> {
+impl RuleTranslator<'_, '_, '_> {
     fn targets(&mut self) -> Result<Vec<Vec<Target>>> {
         let rule = self.rule;
         let kind = self.scope.kind;

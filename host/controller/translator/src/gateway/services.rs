@@ -6,13 +6,13 @@ mod addresses;
 mod inherited;
 mod network;
 
+use crate::translation::{Finding, Phase, Query, Reason, Result, Translation};
 use route_model::{regex, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use translation::{Finding, Phase, Query, Reason, Result, Translation};
 
 pub(crate) use self::addresses::GatewayAddresses;
-use crate::{
+use crate::gateway::{
     claims::{Gateway, usable_addresses},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem},
     objects::{GatewayInput, GatewaySettings, Infrastructure, items, read},
@@ -63,7 +63,6 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
     let name = name(translation, settings, &id)?;
     let gateway = Gateway::find(translation, &id)?;
     let mut ports = ports(translation, &id)?;
-    translation.wait()?;
     let mut service = translation.value(Query::object("services", &[&settings.namespace, &name]));
     let services = services.inheriting(&service);
     let existing = service["spec"].take();
@@ -164,7 +163,6 @@ pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result
         !translation.value(Query::object("gatewayclasses", &[class]).field(&["metadata", "name"])).is_null();
     let is_served = translation.get::<u64>(Query::count("gateway-classes", json!([class])))? > 0;
     let selector = Services::read(translation)?.selector;
-    translation.wait()?;
     let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
     let alias = service.is_null().then(|| translation.value(Query::object("services", &[&metadata.namespace, &name])));
     let recorded = alias.as_ref().unwrap_or(&service);

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 pub(crate) use self::certificates::publish_certificates;
-use crate::objects::ListenerMode;
+use crate::gateway::objects::ListenerMode;
 
 const PUBLIC_HTTP_PORT: u64 = 80;
 

@@ -1,9 +1,9 @@
 //! The statuses of Gateways, ListenerSets and their listeners.
 
+use crate::translation::{Phase, Query, Reason, Result, Translation};
 use serde_json::{Value, json};
-use translation::{Phase, Query, Reason, Result, Translation};
 
-use crate::{
+use crate::gateway::{
     claims::{Gateway, ListenerOwner, ListenerSet},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem, RESOLVED_REFS},
     listeners::ListenerReport,

@@ -8,11 +8,11 @@
 pub(crate) mod sets;
 pub(crate) mod wildcards;
 
+use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 
-use crate::{
+use crate::gateway::{
     listeners::{ParentListener, RouteParent},
     objects::{GatewayInput, Reference, items, read},
     permissions::{admits, with_wildcards},

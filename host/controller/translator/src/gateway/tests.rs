@@ -1,9 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use crate::translation::testing::{Translated, translate};
 use serde_json::{Value, json};
-use translation::testing::{Translated, translate};
-
-use crate::GatewayApi;
 
 /// The results of lookups. Each stage adds the values that it has emitted, as a render does.
 struct World(Value);
@@ -33,7 +31,7 @@ impl World {
             "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
         });
         let input = json!({ "item": item, "kind": "HTTPRoute", "settings": settings });
-        let translated = translate::<GatewayApi>(&format!("haptic_gateway_{stage}"), &input, &self.0);
+        let translated = translate(&format!("haptic_gateway_{stage}"), &input, &self.0);
         translated.publish(&mut self.0);
         translated
     }
@@ -125,7 +123,7 @@ fn a_rule_with_an_unusable_filter_keeps_its_requests() {
 
 #[test]
 fn a_gateway_keeps_its_pod_port_and_never_shares_it() {
-    let mut pool = crate::ports::PodPortPool::new(9000, 2, [9000].into_iter());
+    let mut pool = crate::gateway::ports::PodPortPool::new(9000, 2, [9000].into_iter());
     let ports = [("a/new:80", None), ("a/old:80", Some(9000)), ("a/copy:80", Some(9000))];
     assert_eq!(ports.map(|(name, current)| pool.assign(name, current)), [Some(9001), Some(9000), None]);
 }

@@ -1,7 +1,7 @@
 //! The part of a policy that controls access.
 
+use crate::translation::pair;
 use route_model::{ApiKey, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
-use translation::pair;
 
 use crate::{
     address_lists,

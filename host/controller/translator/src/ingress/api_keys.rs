@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::translation::{Finding, Reason, Translation};
 use route_model::text;
-use translation::{Finding, Reason, Translation};
 
 const MAX_KEYS: usize = 1000;
 const MAX_KEY_BYTES: usize = 512;

@@ -3,9 +3,9 @@
 pub(crate) mod nearby;
 pub(crate) mod resilience;
 
+use crate::translation::{Finding, without_nulls};
 use serde::Serialize;
 use serde_json::{Value, json};
-use translation::{Finding, without_nulls};
 
 use super::trust::SYSTEM_CA;
 use crate::options::{OptionMap, Options, ProxyProtocol, is_on, positive};
@@ -155,7 +155,7 @@ pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
         let (namespace, name) =
             given(field).map(|reference| reference.split_once('/').unwrap_or((&input.namespace, reference)))?;
         let suffix = if field == "ca" && key != "ca.crt" { "_tls" } else { "" };
-        let secret = translation::pair(namespace, name);
+        let secret = crate::translation::pair(namespace, name);
         Some(SecretFile {
             keyword,
             secret,

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation};
 
 use super::{
     ServiceRef, Spec,

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Certificate, Finding, Metadata, Query, Reason, Result, Translation, distinct, pair};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Certificate, Finding, Metadata, Query, Reason, Result, Translation, distinct, pair};
 
 use super::{Spec, facts::NamespaceHosts, parent_wildcard};
 
@@ -110,7 +110,6 @@ fn leave_to_default(
     let Some((namespace, name)) = default_secret(&setting).filter(|secret| exists(translation, *secret)) else {
         return Ok(());
     };
-    translation.wait()?;
     let default: Option<Certificate> =
         translation.get(Query::certificate("the default certificate", namespace, name))?;
     let Some(default) = default else { return Ok(()) };

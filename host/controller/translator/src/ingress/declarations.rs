@@ -7,8 +7,8 @@ mod tls;
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Metadata, Result, Translation};
 use serde::{Deserialize, Serialize};
-use translation::{Metadata, Result, Translation};
 
 use self::{
     admission::{AppliedAnnotations, IngressAnnotations},
@@ -77,7 +77,6 @@ pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) 
     let own =
         input.needs_outline.then(|| applied.context.as_mut().map(plan::PlanContext::keep_options).unwrap_or_default());
     let mut plan = plan::build(translation, metadata, spec, hosts, applied.context.take(), !untrusted_tenants)?;
-    translation.wait()?;
     if applied.is_closed && plan.annotated.is_none() {
         path_closer.close(translation, CloseCondition::Now)?;
         translation.warn(&closed_routes());

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::translation::{Metadata, Query, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Metadata, Query, Result, Translation};
 
 use super::{Spec, canary::CanaryPath, parent_wildcard, references::References};
 use crate::options::Options;

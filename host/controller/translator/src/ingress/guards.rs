@@ -1,9 +1,9 @@
 //! Closes the paths of an Ingress, so that they respond with 403. It does not read the options, so it works even if
 //! another step has failed.
 
+use crate::translation::{Finding, Reason, Result, Translation};
 use route_model::{CLOSED_BACKEND, Match, PathType, pattern, text};
 use serde::Deserialize;
-use translation::{Finding, Reason, Result, Translation};
 
 use super::{
     Path, Spec,
@@ -146,11 +146,12 @@ impl IngressPathCloser<'_> {
                     translation.guard_entry("host-default.map", or_any(host), CLOSED_BACKEND);
                 }
             }
+            Ok(())
         };
         if when == CloseCondition::Now {
-            declare(translation);
+            declare(translation)?;
         } else {
-            translation.on_failure(declare);
+            translation.on_failure(declare)?;
         }
         Ok(true)
     }

@@ -2,8 +2,8 @@
 //!
 //! A value with variables needs the policy, and so does removing a name that has several spellings with `_`.
 
+use crate::translation::{Finding, distinct, non_empty, pair};
 use route_model::{Header, HeaderNames, Headers, Target, text};
-use translation::{Finding, distinct, non_empty, pair};
 
 use crate::options::Options;
 

@@ -4,10 +4,10 @@
 //! Each mark is a key of the collection `ingress-host-marks`. An Ingress reads only the keys and the oldest value, so
 //! that its cost does not grow with the number of Ingresses on the host.
 
+use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation};
 use route_model::Block;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 
 use super::{Spec, parent_wildcard};
 use crate::options::{OptionMap, Options, is_on};

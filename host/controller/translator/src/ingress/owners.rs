@@ -1,10 +1,10 @@
 //! Gives each host name to one namespace, for the setting `untrusted_tenants`. The empty name stands for rules without
 //! a host.
 
+use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation, non_empty};
 use route_model::text;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Query, Reason, Result, Translation, non_empty};
 
 use super::{Spec, Tls, parent_wildcard, redirects::www_counterpart};
 use crate::options::{OptionMap, Options, is_on};
@@ -141,10 +141,8 @@ pub(crate) fn remove_foreign_hosts(
 
 #[cfg(test)]
 mod tests {
+    use crate::translation::testing::translate;
     use serde_json::json;
-    use translation::testing::translate;
-
-    use crate::Routes;
 
     #[test]
     fn only_the_wildcard_of_a_route_covers_all_depths() {
@@ -161,7 +159,7 @@ mod tests {
                 format!("first _ingress-domain-claims *.test {route}"): claim(route, "2021"),
                 format!("collected ingress-host-claims {host}"): [claim("own", age)],
             });
-            let decision = translate::<Routes>("haptic_ingress_host_owner", &json!(host), &world);
+            let decision = translate("haptic_ingress_host_owner", &json!(host), &world);
             assert_eq!(decision.emitted("ingress-host-owners"), [expected], "{route} {host} {age}");
         }
     }

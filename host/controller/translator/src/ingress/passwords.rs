@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::translation::{Finding, Reason, Translation};
 use route_model::{regex, text};
 use serde_json::json;
-use translation::{Finding, Reason, Translation};
 
 use crate::options::UserFormat;
 

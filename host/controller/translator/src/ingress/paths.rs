@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Detail, Finding, Reason};
 use route_model::{Match, PathType, pattern, text};
 use serde_json::Value;
-use translation::{Detail, Finding, Reason};
 
 use super::{Path, Spec, marks::HostMarks};
 use crate::options::{IgnoreCase, Options, is_on};

@@ -5,10 +5,10 @@ mod implicit;
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Finding, Metadata, Result, Translation};
 use route_model::{Match, Target};
 use serde::Serialize;
 use serde_json::Value;
-use translation::{Finding, Metadata, Result, Translation};
 
 use super::{
     ServiceRef, Spec,

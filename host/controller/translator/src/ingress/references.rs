@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Authority, Detail, Finding, Query, Reason, Result, Revocations, Translation, to_text};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use route_model::{Destination, regex};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Authority, Detail, Finding, Query, Reason, Result, Revocations, Translation, to_text};
 
 use super::{
     api_keys,

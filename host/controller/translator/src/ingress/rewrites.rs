@@ -1,7 +1,7 @@
 //! The redirect or the rewrite of one path.
 
+use crate::translation::pair;
 use route_model::{Header, Lookup, PathType, Policy, Replacement, Rule, pattern, text};
-use translation::pair;
 
 use super::{redirects, target::TargetInput};
 use crate::options::is_on;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Metadata, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
-use translation::{Metadata, Result, Translation};
 
 use super::Spec;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation, distinct, to_text};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
-use translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation, distinct, to_text};
 
 use super::{Spec, facts, guards, marks};
 use crate::{
@@ -130,7 +130,6 @@ fn service_annotations(
         annotations.retain(|key, _| reader.tables.iter().any(|table| table.matches_prefix(key)));
         found.extend((!annotations.is_empty()).then_some((name, annotations)));
     }
-    translation.wait()?;
     Ok(found)
 }
 
@@ -156,7 +155,6 @@ impl IngressSummary {
         let keys = ingress_annotations.keys().chain(services.iter().flat_map(|(_, annotations)| annotations.keys()));
         let names: Vec<_> = keys.filter_map(|key| key.rsplit('/').next()).map(str::to_owned).collect();
         reader.tables = translation.get(Query::tables(&names))?;
-        translation.wait()?;
         for (name, mut own) in services {
             let rows = |key: &str| reader.tables.iter().filter_map(|table| table.service_key_restricts(key)).max();
             own.retain(|key, _| rows(key).is_some());

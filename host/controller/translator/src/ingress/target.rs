@@ -1,11 +1,11 @@
 //! The filters and the policy of one path.
 
+use crate::translation::{Finding, non_empty, pair};
 use route_model::{
     Affinity, Block, Canary, Destination, ErrorPages, Filters, FixedResponse, Limits, Lookup, Match, Policy,
     Replacements, Target, text,
 };
 use serde::Deserialize;
-use translation::{Finding, non_empty, pair};
 
 use super::{ServiceRef, access, headers, references::ResolvedReferences, variables::PolicyTexts};
 use crate::{

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
+use crate::translation::{Finding, Query, Reason, Translation, without_nulls};
 use route_model::{Destination, text};
 use serde_json::{Value, json};
-use translation::{Finding, Query, Reason, Translation, without_nulls};
 
 use super::url::Url;
 use crate::backends::shortened;

@@ -1,7 +1,7 @@
 //! The URLs of authentication services and mirrors. They may have variables, so a URL library cannot parse them.
 
+use crate::translation::{Finding, Translation};
 use route_model::{Destination, regex, text};
-use translation::{Finding, Translation};
 
 #[derive(Default)]
 pub(super) struct Url {

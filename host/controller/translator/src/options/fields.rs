@@ -81,7 +81,8 @@ impl<T: Serialize + DeserializeOwned> Field for Option<T> {
             Value::Bool(_) | Value::Number(_) => Some(value.to_string().into()),
             _ => None,
         };
-        let parsed = translation::parse(value).or_else(|error| translation::parse(&other_spelling().ok_or(error)?));
+        let parsed = crate::translation::parse(value)
+            .or_else(|error| crate::translation::parse(&other_spelling().ok_or(error)?));
         *self = parsed.map_err(|error| format!("option {option}: {error}"))?;
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! Combines the filters of a rule with those of its policies.
 
+use crate::translation::{distinct, non_empty, parse};
 use route_model::{Filters, Header, HeaderNames, Headers, Policy};
 use serde_json::{Value, json};
-use translation::{distinct, non_empty, parse};
 
 use crate::{checks::DeclaredCheck, options::Options};
 

@@ -1,13 +1,13 @@
 //! Applies policies to an Ingress. Their fields replace its annotations, and keep their types.
 
-use route_model::text;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
-use translation::{
+use crate::translation::{
     FIX_ANNOTATION, Finding, Query, Reason, Result, Translation, distinct,
     policies::{self, Level, MAX_POLICIES, POLICY_ANNOTATION},
     to_text,
 };
+use route_model::text;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::{
     lists,

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Query, Result, Translation};
 use route_options::{OptionName, OptionScope};
-use translation::{Query, Result, Translation};
 
 use super::outer::default_options;
 use crate::options::{HttpsRedirect, OptionMap, Options};

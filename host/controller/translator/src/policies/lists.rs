@@ -1,9 +1,9 @@
 //! The long address lists of a policy. Every route reads the emitted policy, so that value has only references to them.
 
+use crate::translation::{Query, Result, Translation, parse};
 use route_model::ListReference;
 use route_options::OptionName;
 use serde_json::json;
-use translation::{Query, Result, Translation, parse};
 
 use super::ParsedPolicy;
 use crate::{address_lists, annotations::fields::annotation_key};

@@ -1,10 +1,10 @@
 //! The precedence among policies. docs/routing/route-policies.md states it.
 
-use route_options::{Inheritance, OptionName};
-use translation::{
+use crate::translation::{
     Result, Translation,
     policies::{Attached, Level, MAX_POLICIES},
 };
+use route_options::{Inheritance, OptionName};
 
 use super::ParsedPolicy;
 use crate::{

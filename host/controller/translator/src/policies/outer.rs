@@ -1,8 +1,8 @@
 //! The filters and header edits that an enclosing object, such as a Gateway, applies at its own level.
 
+use crate::translation::{Query, Result, Translation, pair};
 use route_model::{Filters, Header, Match, OuterPolicy};
 use serde_json::json;
-use translation::{Query, Result, Translation, pair};
 
 use crate::{
     ingress::{

@@ -1,7 +1,7 @@
 //! Whether an object that a policy targets belongs to this installation, even if it is not served.
 
+use crate::translation::{Query, Translation, to_text};
 use serde_json::{Value, json};
-use translation::{Query, Translation, to_text};
 
 /// The number of parents that are looked up for one route.
 const MAX_PARENTS: usize = 32;

@@ -1,11 +1,11 @@
 //! The status of a RoutePolicy, with one ancestor for each object that it refers to or that refers to it.
 
-use serde::Deserialize;
-use serde_json::{Value, json};
-use translation::{
+use crate::translation::{
     Finding, Metadata, Phase, Query, Reason, Result, Translation,
     policies::{Attached, MAX_POLICIES},
 };
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::{GATEWAY_GROUP, MAX_TARGETS, ParsedPolicy, TARGET_KINDS, TargetRef, merge::lost_fields, ownership};
 use crate::options::Options;
@@ -32,7 +32,7 @@ pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) ->
     let mut reporter = StatusReporter { namespace, name, parsed: ParsedPolicy::find(translation, namespace, name)? };
     let users: Vec<[String; 4]> = translation.get(Query::keys("_route-policy-users", json!([namespace, name])))?;
     let listed = input.targets.as_array().into_iter().flatten().take(MAX_TARGETS);
-    let targets: Vec<TargetRef> = listed.filter_map(|target| translation::parse(target).ok()).collect();
+    let targets: Vec<TargetRef> = listed.filter_map(|target| crate::translation::parse(target).ok()).collect();
     let mut ancestors = Vec::new();
     for target in &targets {
         let Some(problem) = reporter.check(translation, target)? else {
@@ -99,7 +99,7 @@ impl StatusReporter<'_> {
         let sections = if ["Gateway", "ListenerSet"].contains(&kind.as_str()) {
             let parent = Query::first("gateway-listeners", json!([kind, self.namespace, name])).field(&["listeners"]);
             let listeners: Option<Vec<Value>> = translation.get(parent)?;
-            listeners.map(|all| all.iter().map(|listener| translation::to_text(&listener["name"])).collect())
+            listeners.map(|all| all.iter().map(|listener| crate::translation::to_text(&listener["name"])).collect())
         } else {
             let key = json!([self.namespace, self.name, kind, name]);
             translation.get::<Option<Vec<String>>>(Query::first("_route-policy-users", key))?

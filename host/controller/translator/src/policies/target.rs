@@ -1,12 +1,12 @@
 //! Applies policies to one backend of a rule of Gateway API.
 
-use route_model::{AccessControl, Block, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
-use route_options::{OptionGroup, OptionName, OptionScope};
-use serde_json::json;
-use translation::{
+use crate::translation::{
     Query, Result, Translation, distinct, pair,
     policies::{Effect, PolicyRequest},
 };
+use route_model::{AccessControl, Block, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
+use route_options::{OptionGroup, OptionName, OptionScope};
+use serde_json::json;
 
 use super::{
     ParsedPolicy,
@@ -59,7 +59,6 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
         if request.has_default_checks { checks::read_default_checks(translation)? } else { Ok(Vec::new()) };
     let table = request.ingress_defaults.as_ref().map(|defaults| defaults.table.clone());
     let ingress_options = table.as_ref().map(|table| ingress_defaults::find(translation, table)).transpose()?.flatten();
-    translation.wait()?;
     let is_restricted = levels.last().is_some_and(|own| own.parsed.restricts() || own.invalid.is_some());
     let closed = levels.iter().find_map(|level| find_problem(level, &request)).or(default_checks.clone().err());
     let closed = closed.or_else(|| find_snippet_problem(&levels, &request));

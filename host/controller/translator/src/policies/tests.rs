@@ -1,10 +1,9 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use crate::translation::testing::{Translated, translate};
 use serde_json::{Value, json};
-use translation::testing::{Translated, translate};
 
 use super::{ParsedPolicy, merge};
-use crate::Routes;
 
 /// Reads the policy `shop/web`, whose only field belongs to `row`.
 fn read(option: &str, row: &Value, field: &str, value: &Value) -> Translated {
@@ -21,7 +20,7 @@ fn read_in(mut world: Value, option: &str, row: &Value, field: &str, value: &Val
     let input =
         json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value }, "settings": settings });
     world[format!("tables  {option}")] = json!([table]);
-    translate::<Routes>("haptic_policy_options", &input, &world)
+    translate("haptic_policy_options", &input, &world)
 }
 
 /// Returns the effect of a Gateway's and a route's options on a rule with these filters.
@@ -32,7 +31,7 @@ fn effect(gateway: &Value, route: &Value, filters: &Value) -> Value {
         "matches": [{ "path": "/.well-known/acme-challenge" }], "has_unsafe_hosts": false, "is_http": true,
     });
     let world = json!({ "first _route-policies edge a": { "options": gateway }, "first _route-policies shop a": { "options": route } });
-    translate::<Routes>("haptic_policy_target", &input, &world).value
+    translate("haptic_policy_target", &input, &world).value
 }
 
 #[test]
@@ -131,7 +130,7 @@ fn the_deny_lists_of_an_ingress_and_its_policies_add_up() {
     let annotations = json!({ "haptic.rs/route-policy": "a, b", "haptic.rs/deny-list": "::1, ::2" });
     let input = json!({ "namespace": "shop", "name": "web", "annotations": annotations, "reports": false });
 
-    let applied = translate::<Routes>("haptic_policy_annotations", &input, &world).value;
+    let applied = translate("haptic_policy_annotations", &input, &world).value;
     assert_eq!(applied["annotations"], json!({ "haptic.rs/deny-list": ["::1", "::2", "::3", "::4"] }));
 }
 
@@ -171,7 +170,8 @@ fn a_field_has_one_spelling() {
 
 #[test]
 fn an_option_is_inherited_as_it_is_declared() {
-    let policy = |options: Value| -> ParsedPolicy { translation::parse(&json!({ "options": options })).unwrap() };
+    let policy =
+        |options: Value| -> ParsedPolicy { crate::translation::parse(&json!({ "options": options })).unwrap() };
     for (option, outer, inner, expected) in [
         ("retries", json!(1), json!(2), json!(2)),
         ("bandwidth-limit", json!(1), json!(2), json!(1)),

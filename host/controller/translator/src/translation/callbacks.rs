@@ -6,23 +6,23 @@ use route_model::{Match, PathType};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::{Finding, Query, Reason, Result, Translation};
+use crate::translation::{Finding, Query, Reason, Result, Translation};
 
 const HINT: &str = "choose another redirect path, or give that route the same RoutePolicy";
 
 /// The redirect path of a login on one host.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Callback {
+pub(crate) struct Callback {
     /// The ID of the check.
-    pub login: String,
+    pub(crate) login: String,
     /// `None` for an Ingress.
-    pub listener: Option<String>,
-    pub host: String,
-    pub path: String,
+    pub(crate) listener: Option<String>,
+    pub(crate) host: String,
+    pub(crate) path: String,
 }
 
 /// Returns a finding if a login's cookie domain has none of a route's hosts. An empty host stands for any.
-pub fn foreign_cookie_domain<'a>(domain: &str, mut hosts: impl Iterator<Item = &'a str>) -> Option<Finding> {
+pub(crate) fn foreign_cookie_domain<'a>(domain: &str, mut hosts: impl Iterator<Item = &'a str>) -> Option<Finding> {
     let suffix = format!(".{}", domain.trim_start_matches('.').to_ascii_lowercase());
     let may_be_inside = |host: &str| {
         host.is_empty()
@@ -42,7 +42,7 @@ pub fn foreign_cookie_domain<'a>(domain: &str, mut hosts: impl Iterator<Item = &
 }
 
 /// Returns the finding for a login whose redirect path is not among the paths that have the login.
-pub fn uncovered(path: &str) -> Finding {
+pub(crate) fn uncovered(path: &str) -> Finding {
     let message = format!("no path with the OIDC login covers its redirect path {path}, so a login may not finish");
     let hint = "add that path, or choose a redirect path below one of the existing paths";
     Finding::warning(Reason::InvalidValue, message, hint)
@@ -50,7 +50,7 @@ pub fn uncovered(path: &str) -> Finding {
 
 /// Returns the length of the most specific match for a path. An exact or regex match counts as longer than the path,
 /// because no prefix can win over it.
-pub fn match_length<'a>(matches: impl IntoIterator<Item = &'a Match>, path: &str) -> Option<usize> {
+pub(crate) fn match_length<'a>(matches: impl IntoIterator<Item = &'a Match>, path: &str) -> Option<usize> {
     let length = |matching: &Match| match matching.kind {
         PathType::Prefix | PathType::Begin => matching.path.trim_end_matches('/').len(),
         PathType::Default | PathType::Root => 0,
@@ -69,7 +69,7 @@ impl Callback {
     }
 
     /// Records that a route with the login matches the redirect path. `length` comes from [`match_length`].
-    pub fn cover(&self, translation: &mut Translation, length: usize) {
+    pub(crate) fn cover(&self, translation: &mut Translation, length: usize) {
         translation.emit(
             self.collection(),
             json!([self.login, self.listener.as_deref().unwrap_or_default(), self.host]),
@@ -79,7 +79,7 @@ impl Callback {
 
     /// Warns if a route without the login matches the redirect path more specifically than all routes with it. It must
     /// run in a later unit than [`Self::cover`].
-    pub fn report_if_taken(&self, translation: &mut Translation) -> Result<()> {
+    pub(crate) fn report_if_taken(&self, translation: &mut Translation) -> Result<()> {
         let Self { login, listener, host, path } = self;
         let key = json!([login, listener.as_deref().unwrap_or_default(), host]);
         let longest = translation

@@ -1,30 +1,17 @@
-//! The calls of template functions that a translation requests.
+//! The calls of template functions with which a translation declares its results.
 
 use std::collections::BTreeSet;
 
+use haptic_model::translation::Block;
 use serde::Serialize;
-use serde_json::{
-    Value, json,
-    value::{RawValue, to_raw_value},
-};
+use serde_json::{Value, json};
 
-use crate::{Finding, Translation};
-
-/// A function's name, its positional argument and its keyword arguments, as JSON.
-pub(crate) type Call = Box<RawValue>;
-
-#[derive(Serialize)]
-struct Entry<K, V> {
-    key: K,
-    value: V,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    guard: bool,
-}
+use super::{Finding, Result, Translation};
 
 /// The point at which a status applies.
 #[derive(Clone, Copy, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Phase {
+pub(crate) enum Phase {
     Rendered,
     Deployed,
     Failed,
@@ -32,102 +19,123 @@ pub enum Phase {
     Partial,
 }
 
-impl Translation {
-    pub fn warn(&mut self, finding: &Finding) {
+impl Translation<'_> {
+    pub(crate) fn warn(&mut self, finding: &Finding) {
         let Finding { message, reason, severity, hint, .. } = finding;
         self.findings.push(finding.clone());
         self.call(
             "warn",
-            message,
+            message.as_str(),
             with_subject(finding, json!({ "reason": reason, "severity": severity, "hint": hint })),
         );
     }
 
     /// Reports a finding at the field that sets an option. An option from another object has no field.
-    pub fn warn_at_option(&mut self, option: &str, finding: Finding) {
+    pub(crate) fn warn_at_option(&mut self, option: &str, finding: Finding) {
         let field = self.option_fields.get(option).cloned();
         self.warn(&finding.at_optional(field));
     }
 
     /// Reports a fact to a command that selects it by `reason`. It is no finding of a step.
-    pub fn note(&mut self, message: &str, reason: &str) {
+    pub(crate) fn note(&mut self, message: &str, reason: &str) {
         self.call("warn", message, json!({ "reason": reason }));
     }
 
     /// Reports a warning only while a map has an entry with one of the keys.
-    pub fn warn_while_entry(&mut self, finding: &Finding, map: &str, keys: &BTreeSet<String>) {
+    pub(crate) fn warn_while_entry(&mut self, finding: &Finding, map: &str, keys: &BTreeSet<String>) {
         let Finding { message, reason, hint, .. } = finding;
         let entry = json!({ "map": map, "keys": keys });
         if !keys.is_empty() {
             self.call(
                 "warn",
-                message,
+                message.as_str(),
                 with_subject(finding, json!({ "reason": reason, "hint": hint, "while_entry": entry })),
             );
         }
     }
 
     /// Runs a step, and returns its result and the findings that it has reported.
-    pub fn with_findings<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> (T, Vec<Finding>) {
+    pub(crate) fn with_findings<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> (T, Vec<Finding>) {
         let first = self.findings.len();
         (step(self), self.findings[first..].to_vec())
     }
 
     /// Adds a value to a collection that later units can read.
-    pub fn emit(&mut self, collection: &str, key: Value, value: Value) {
+    pub(crate) fn emit(&mut self, collection: &str, key: Value, value: Value) {
         self.emit_typed(collection, key, value);
     }
 
-    pub fn emit_typed(&mut self, collection: &str, key: impl Serialize, value: impl Serialize) {
-        self.call("emit", collection, Entry { key, value, guard: false });
+    pub(crate) fn emit_typed(&mut self, collection: &str, key: impl Serialize, value: impl Serialize) {
+        self.call("emit", collection, json!({ "key": key, "value": value }));
     }
 
-    pub fn map_entry(&mut self, map: &str, key: &str, value: &str) {
-        self.call("map_entry", map, Entry { key, value, guard: false });
+    pub(crate) fn map_entry(&mut self, map: &str, key: &str, value: &str) {
+        self.call("map_entry", map, json!({ "key": key, "value": value }));
     }
 
     /// Declares a map entry that restricts access.
-    pub fn guard_entry(&mut self, map: &str, key: &str, value: &str) {
-        self.call("map_entry", map, Entry { key, value, guard: true });
+    pub(crate) fn guard_entry(&mut self, map: &str, key: &str, value: &str) {
+        self.call("map_entry", map, json!({ "key": key, "value": value, "guard": true }));
     }
 
     /// Revokes the snippet that the template has named with `on_failure`.
-    pub fn revoke_failure_snippet(&mut self) {
+    pub(crate) fn revoke_failure_snippet(&mut self) {
         self.call("on_failure", Value::Null, json!({ "render": null }));
     }
 
     /// Makes the map entries that `declare` adds take effect only if the unit fails.
-    pub fn on_failure(&mut self, declare: impl FnOnce(&mut Self)) {
-        let first = self.calls.len();
-        declare(self);
-        let entries = self.calls.split_off(first);
-        self.call("on_failure", entries, json!({}));
+    pub(crate) fn on_failure(&mut self, declare: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+        self.block(Block::OnFailure, declare).map(drop)
+    }
+
+    /// Runs a step whose failure discards only its own declarations, and becomes a finding about `field`. Returns whether
+    /// it has succeeded.
+    pub(crate) fn try_part(&mut self, field: &str, step: impl FnOnce(&mut Self) -> Result<()>) -> Result<bool> {
+        self.block(Block::Part { field: field.to_owned() }, step)
+    }
+
+    /// Runs a step that fails alone only if HAProxy or a validator has rejected what it declares. Returns whether it is
+    /// accepted.
+    pub(crate) fn unless_rejected(&mut self, step: impl FnOnce(&mut Self) -> Result<()>) -> Result<bool> {
+        self.block(Block::RejectablePart, step)
+    }
+
+    fn block(&mut self, block: Block, step: impl FnOnce(&mut Self) -> Result<()>) -> Result<bool> {
+        self.host.open(block)?;
+        if let Err(stop) = step(self) {
+            self.stop(stop);
+        }
+
+        // The block may have discarded what these lookups have declared.
+        self.results.clear();
+        Ok(self.host.close()?)
     }
 
     /// Declares status fields of the unit's object.
-    pub fn status(&mut self, phase: Phase, fields: Value) {
+    pub(crate) fn status(&mut self, phase: Phase, fields: Value) {
         self.call("status", fields, json!({ "when": phase }));
     }
 
     /// Declares a Kubernetes object.
-    pub fn resource(&mut self, manifest: Value) {
+    pub(crate) fn resource(&mut self, manifest: Value) {
         self.call("resource", manifest, json!({}));
     }
 
-    pub fn crt_list_entry(&mut self, list: &str, certificate: &str, names: &[String]) {
+    pub(crate) fn crt_list_entry(&mut self, list: &str, certificate: &str, names: &[String]) {
         self.call("crt_list_entry", list, json!({ "certificate": certificate, "sni": names }));
     }
 
     pub(crate) fn fail(&mut self, finding: &Finding) {
         self.call(
             "fail",
-            &finding.message,
+            finding.message.as_str(),
             with_subject(finding, json!({ "reason": finding.reason, "hint": finding.hint })),
         );
     }
 
-    fn call(&mut self, function: &str, first: impl Serialize, arguments: impl Serialize) {
-        self.calls.push(to_raw_value(&(function, first, arguments)).expect("the keys of all maps are strings"));
+    /// Calls a template function. After an error, the host has the cause and fails the unit or the part.
+    pub(crate) fn call(&mut self, function: &str, argument: impl Into<Value>, keywords: Value) {
+        let _ = self.host.call(function, argument.into(), keywords);
     }
 }
 

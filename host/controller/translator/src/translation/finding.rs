@@ -2,36 +2,36 @@
 
 use serde::{Deserialize, Serialize};
 
-pub const FIX_ANNOTATION: &str = "fix or remove the annotation";
+pub(crate) const FIX_ANNOTATION: &str = "fix or remove the annotation";
 
 #[derive(Clone, Debug, Serialize)]
-pub struct Finding {
-    pub message: String,
-    pub reason: Reason,
-    pub severity: Severity,
-    pub hint: Option<String>,
+pub(crate) struct Finding {
+    pub(crate) message: String,
+    pub(crate) reason: Reason,
+    pub(crate) severity: Severity,
+    pub(crate) hint: Option<String>,
     /// The path of the field in the unit's object, such as `spec.rules[0].host`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub field: Option<String>,
+    pub(crate) field: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reference: Option<Box<FindingReference>>,
+    pub(crate) reference: Option<Box<FindingReference>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub detail: Option<Detail>,
+    pub(crate) detail: Option<Detail>,
 }
 
 /// The other object that a finding is about.
 #[derive(Clone, Debug, Serialize)]
-pub struct FindingReference {
-    pub kind: String,
-    pub namespace: String,
-    pub name: String,
+pub(crate) struct FindingReference {
+    pub(crate) kind: String,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub port: Option<String>,
+    pub(crate) port: Option<String>,
 }
 
 /// What distinguishes findings with the same reason. `haptic migrate` bases its verdicts on these names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub enum Detail {
+pub(crate) enum Detail {
     /// A canary has a default backend.
     CanaryDefaultBackend,
     /// Another object for the same host cannot enforce its access control.
@@ -66,14 +66,14 @@ pub enum Detail {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Severity {
+pub(crate) enum Severity {
     Warning,
     Error,
 }
 
 /// The reason of a finding, or of a condition in a status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Reason {
+pub(crate) enum Reason {
     IgnoredAnnotation,
     InvalidValue,
     LimitExceeded,
@@ -126,13 +126,13 @@ pub enum Reason {
 }
 
 /// Returns the path of an annotation.
-pub fn annotation_field(key: &str) -> String {
+pub(crate) fn annotation_field(key: &str) -> String {
     format!("metadata.annotations['{key}']")
 }
 
 impl Finding {
     /// Creates a warning. The hint is empty if the message has the next step.
-    pub fn warning(reason: Reason, message: impl Into<String>, hint: &str) -> Self {
+    pub(crate) fn warning(reason: Reason, message: impl Into<String>, hint: &str) -> Self {
         let hint = (!hint.is_empty()).then(|| hint.to_owned());
         Self {
             message: message.into(),
@@ -145,16 +145,16 @@ impl Finding {
         }
     }
 
-    pub fn error(reason: Reason, message: impl Into<String>, hint: &str) -> Self {
+    pub(crate) fn error(reason: Reason, message: impl Into<String>, hint: &str) -> Self {
         Self::warning(reason, message, hint).error_if(true)
     }
 
-    pub fn invalid(message: impl Into<String>, hint: &str) -> Self {
+    pub(crate) fn invalid(message: impl Into<String>, hint: &str) -> Self {
         Self::error(Reason::InvalidValue, message, hint)
     }
 
     /// Returns the text for a condition, which has no field for a hint.
-    pub fn message_with_hint(&self) -> String {
+    pub(crate) fn message_with_hint(&self) -> String {
         match &self.hint {
             Some(hint) => format!("{}; {hint}", self.message),
             None => self.message.clone(),
@@ -162,23 +162,23 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn at(self, field: impl Into<String>) -> Self {
+    pub(crate) fn at(self, field: impl Into<String>) -> Self {
         self.at_optional(Some(field.into()))
     }
 
     #[must_use]
-    pub fn at_optional(self, field: Option<String>) -> Self {
+    pub(crate) fn at_optional(self, field: Option<String>) -> Self {
         Self { field, ..self }
     }
 
     #[must_use]
-    pub fn at_annotation(self, key: &str) -> Self {
+    pub(crate) fn at_annotation(self, key: &str) -> Self {
         self.at(annotation_field(key))
     }
 
     /// Sets the referenced object from its kind and `NAMESPACE/NAME`.
     #[must_use]
-    pub fn referring_to(self, kind: &str, id: &str) -> Self {
+    pub(crate) fn referring_to(self, kind: &str, id: &str) -> Self {
         let (namespace, name) = id.split_once('/').unwrap_or(("", id));
         let reference = FindingReference {
             kind: kind.to_owned(),
@@ -191,7 +191,7 @@ impl Finding {
 
     /// Adds a port to the referenced Service.
     #[must_use]
-    pub fn with_port(mut self, port: &str) -> Self {
+    pub(crate) fn with_port(mut self, port: &str) -> Self {
         if let Some(reference) = &mut self.reference {
             reference.port = Some(port.to_owned());
         }
@@ -199,12 +199,12 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn with_detail(self, detail: Detail) -> Self {
+    pub(crate) fn with_detail(self, detail: Detail) -> Self {
         Self { detail: Some(detail), ..self }
     }
 
     #[must_use]
-    pub fn error_if(self, condition: bool) -> Self {
+    pub(crate) fn error_if(self, condition: bool) -> Self {
         if condition { Self { severity: Severity::Error, ..self } } else { self }
     }
 }

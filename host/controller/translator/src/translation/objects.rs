@@ -15,50 +15,50 @@ const CONTROLLER_PREFIXES: [&str; 6] = [
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Metadata {
-    pub namespace: String,
-    pub name: String,
+pub(crate) struct Metadata {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
     creation_timestamp: Option<String>,
     annotations: Option<Map<String, Value>>,
 }
 
 impl Metadata {
     /// Returns `NAMESPACE/NAME`.
-    pub fn id(&self) -> String {
+    pub(crate) fn id(&self) -> String {
         format!("{}/{}", self.namespace, self.name)
     }
 
     /// Returns a text that sorts by age. An object without a timestamp is the newest.
-    pub fn created(&self) -> &str {
+    pub(crate) fn created(&self) -> &str {
         self.creation_timestamp.as_deref().unwrap_or("~")
     }
 
     /// Returns a text that sorts by age, and then by namespace.
-    pub fn age(&self) -> String {
+    pub(crate) fn age(&self) -> String {
         [self.created(), &self.namespace].concat()
     }
 
-    pub fn annotations(&self) -> impl Iterator<Item = (&String, &Value)> {
+    pub(crate) fn annotations(&self) -> impl Iterator<Item = (&String, &Value)> {
         self.annotations.iter().flatten()
     }
 
-    pub fn annotation(&self, key: &str) -> Option<&Value> {
+    pub(crate) fn annotation(&self, key: &str) -> Option<&Value> {
         self.annotations.as_ref()?.get(key)
     }
 }
 
 /// Returns the name of an annotation under the prefix of another ingress controller.
-pub fn controller_key_name(key: &str) -> Option<&str> {
+pub(crate) fn controller_key_name(key: &str) -> Option<&str> {
     key.split_once('/').filter(|(prefix, _)| CONTROLLER_PREFIXES.contains(prefix)).map(|(_, name)| name)
 }
 
 /// Returns a string as it is, and any other value as JSON.
-pub fn to_text(value: &Value) -> String {
+pub(crate) fn to_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// Removes the fields that are null, which in a Kubernetes object means that they are not set.
-pub fn without_nulls(value: Value) -> Value {
+pub(crate) fn without_nulls(value: Value) -> Value {
     match value {
         Value::Array(items) => items.into_iter().map(without_nulls).collect(),
         Value::Object(fields) => fields

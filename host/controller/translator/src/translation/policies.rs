@@ -4,131 +4,141 @@ use route_model::{Filters, Match, Policy, Target};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::{Query, Result, Translation};
+use crate::translation::{Query, Result, Translation};
 
 /// The limit for the policies that have the same target and section. Each is compared with all others.
-pub const MAX_POLICIES: usize = 16;
+pub(crate) const MAX_POLICIES: usize = 16;
 /// The name of the native annotation with which an Ingress names its policies.
-pub const POLICY_ANNOTATION: &str = "route-policy";
+pub(crate) const POLICY_ANNOTATION: &str = "route-policy";
 /// The name of the native annotation with which a route selects the defaults of an Ingress.
-pub const DEFAULTS_ANNOTATION: &str = "ingress-defaults";
+pub(crate) const DEFAULTS_ANNOTATION: &str = "ingress-defaults";
 /// The name of the native annotation with the objects that a converted one replaces, such as `Ingress/web`.
-pub const CONVERTED_ANNOTATION: &str = "converted-from";
+pub(crate) const CONVERTED_ANNOTATION: &str = "converted-from";
 
 /// A policy that targets an object. `section` is empty for the whole object.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub struct Attached {
-    pub name: String,
-    pub section: String,
+pub(crate) struct Attached {
+    pub(crate) name: String,
+    pub(crate) section: String,
 }
 
 /// The policies of one object.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub struct Level {
-    pub namespace: String,
+pub(crate) struct Level {
+    pub(crate) namespace: String,
     /// The names of the policies for each scope, from the widest to the narrowest. In a scope, the oldest is first.
-    pub scopes: Vec<Vec<String>>,
+    pub(crate) scopes: Vec<Vec<String>>,
     /// The policies for sections that the object does not have. One that restricts access closes all its routes.
     #[serde(default)]
-    pub misplaced: Vec<Attached>,
+    pub(crate) misplaced: Vec<Attached>,
 }
 
 /// The input of the filter `haptic_policy_target`.
 #[derive(Serialize, Deserialize)]
-pub struct PolicyRequest {
+pub(crate) struct PolicyRequest {
     /// The policies of the route's parents, the outermost first.
-    pub outer: Vec<Level>,
-    pub own: Level,
+    pub(crate) outer: Vec<Level>,
+    pub(crate) own: Level,
     /// The access control of the setting `default_annotations`, with and without its authentication.
-    pub defaults: [Policy; 2],
+    pub(crate) defaults: [Policy; 2],
     /// Whether that setting has checks.
     #[serde(default)]
-    pub has_default_checks: bool,
-    pub ingress_defaults: Option<IngressDefaults>,
+    pub(crate) has_default_checks: bool,
+    pub(crate) ingress_defaults: Option<IngressDefaults>,
     /// The options that are equivalent to fields of the rule itself.
-    pub options: Map<String, Value>,
-    pub filters: Filters,
-    pub matches: Vec<Match>,
-    pub service: Option<Service>,
+    pub(crate) options: Map<String, Value>,
+    pub(crate) filters: Filters,
+    pub(crate) matches: Vec<Match>,
+    pub(crate) service: Option<Service>,
     /// Whether clients could choose a server through `$host`.
-    pub has_unsafe_hosts: bool,
-    pub is_http: bool,
+    pub(crate) has_unsafe_hosts: bool,
+    pub(crate) is_http: bool,
 }
 
 /// The defaults that a route selects with [`DEFAULTS_ANNOTATION`].
 #[derive(Serialize, Deserialize)]
-pub struct IngressDefaults {
+pub(crate) struct IngressDefaults {
     /// The name of a table of annotations.
-    pub table: String,
+    pub(crate) table: String,
     /// Whether the route has an HTTPS listener with a host name.
-    pub has_certificate: bool,
+    pub(crate) has_certificate: bool,
     /// The values of `$host`.
     #[serde(default)]
-    pub hostnames: Vec<String>,
+    pub(crate) hostnames: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct Service {
-    pub namespace: String,
-    pub name: String,
-    pub port: Value,
+pub(crate) struct Service {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    pub(crate) port: Value,
 }
 
 /// The result of that filter.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Effect {
+pub(crate) struct Effect {
     /// One target for each match, or one for all. They have no backend.
-    pub targets: Vec<Target>,
+    pub(crate) targets: Vec<Target>,
     /// The settings in which the backend differs from a plain one.
-    pub variant: Option<Value>,
+    pub(crate) variant: Option<Value>,
     /// The backend that replaces one without endpoints.
-    pub fallback: Option<String>,
+    pub(crate) fallback: Option<String>,
     /// Why the requests must be rejected.
-    pub closed: Option<String>,
+    pub(crate) closed: Option<String>,
     /// Descriptions of the settings that have no effect. The requests are still served.
-    pub limited: Vec<String>,
+    pub(crate) limited: Vec<String>,
     /// Whether the route's own policies restrict access.
-    pub is_restricted: bool,
+    pub(crate) is_restricted: bool,
     /// The ID and the redirect path of each login, also of the parents and the defaults.
-    pub callbacks: Vec<[String; 2]>,
+    pub(crate) callbacks: Vec<[String; 2]>,
     /// The ID of the route's own login.
-    pub own_login: Option<String>,
+    pub(crate) own_login: Option<String>,
     /// The cookie domain of that login.
-    pub cookie_domain: Option<String>,
+    pub(crate) cookie_domain: Option<String>,
 }
 
 /// Returns whether the name of a native annotation suggests a check or an API key, even if it is misspelt.
-pub fn names_a_check(name: &str) -> bool {
+pub(crate) fn names_a_check(name: &str) -> bool {
     ["jwt", "jwks", "oidc", "issuer-ca", "issuer-token", "api-key", "apikey", "shared-rate", "plugin", "firewall"]
         .iter()
         .any(|start| name.starts_with(start))
 }
 
 /// Returns whether the name of a native annotation is [`POLICY_ANNOTATION`] or a variant of it.
-pub fn names_a_policy(name: &str) -> bool {
+pub(crate) fn names_a_policy(name: &str) -> bool {
     let letters = name.replace(['-', '_', '.'], "").to_ascii_lowercase();
     letters.starts_with("routepolic") || letters.starts_with("polic")
 }
 
 /// Returns whether a policy exists.
-pub fn exists(translation: &mut Translation, namespace: &str, name: &str) -> bool {
+pub(crate) fn exists(translation: &mut Translation, namespace: &str, name: &str) -> bool {
     !translation.value(Query::object("haptic_routepolicies", &[namespace, name]).field(&["metadata", "name"])).is_null()
 }
 
 /// Returns the policies that target an object, by section and then the oldest first.
-pub fn attached(translation: &mut Translation, namespace: &str, kind: &str, name: &str) -> Result<Vec<Attached>> {
+pub(crate) fn attached(
+    translation: &mut Translation,
+    namespace: &str,
+    kind: &str,
+    name: &str,
+) -> Result<Vec<Attached>> {
     translation.get(Query::collected("_route-policy-targets", json!([namespace, kind.to_ascii_lowercase(), name])))
 }
 
 /// Records that haptic serves an object to which a policy refers, and the names of the object's sections.
-pub fn report_use(translation: &mut Translation, policy: &str, [namespace, kind, name]: [&str; 3], sections: &[&str]) {
+pub(crate) fn report_use(
+    translation: &mut Translation,
+    policy: &str,
+    [namespace, kind, name]: [&str; 3],
+    sections: &[&str],
+) {
     translation.emit("_route-policy-users", json!([namespace, policy, kind, name]), json!(sections));
 }
 
 impl Level {
     /// Selects the policies for a whole object and for one of its sections.
-    pub fn new(namespace: &str, attached: &[Attached], section: &str) -> Self {
+    pub(crate) fn new(namespace: &str, attached: &[Attached], section: &str) -> Self {
         let scope = |section: &str| -> Vec<String> {
             attached.iter().filter(|policy| policy.section == section).map(|policy| policy.name.clone()).collect()
         };
@@ -139,12 +149,12 @@ impl Level {
 
     /// Adds the policies that name none of the object's sections.
     #[must_use]
-    pub fn with_misplaced(self, attached: &[Attached], sections: &[&str]) -> Self {
+    pub(crate) fn with_misplaced(self, attached: &[Attached], sections: &[&str]) -> Self {
         let is_misplaced = |policy: &&Attached| !policy.section.is_empty() && !sections.contains(&&*policy.section);
         Self { misplaced: attached.iter().filter(is_misplaced).cloned().collect(), ..self }
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.scopes.is_empty() && self.misplaced.is_empty()
     }
 }

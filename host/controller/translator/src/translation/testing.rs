@@ -1,62 +1,126 @@
-//! Runs translations in unit tests, as the function `translate` does in a render.
+//! Runs the translator's functions in unit tests, in a unit that only records their calls.
 
-use haptic_plugin_sdk::{TemplateFilters, testing::call_filter};
+use haptic_model::translation::{Aborted, Block, Lookup, TranslationError, TranslationHost, Translator as _};
 use serde_json::{Value, json};
 
+use crate::BundledTranslator;
+
+/// The fuel of a unit in a render.
+const FUEL: u64 = 16_000_000;
+
 /// A finished translation.
-pub struct Translated {
-    pub value: Value,
+#[derive(Default)]
+pub(crate) struct Translated {
+    /// Null if the function has failed.
+    pub(crate) value: Value,
+    /// Each call's function, positional argument and keyword arguments.
     calls: Vec<Value>,
+    /// The calls inside `on_failure`.
+    fallback: Vec<Value>,
     /// The queries, each as `KIND NAME KEY… FIELD…`.
-    pub lookups: Vec<String>,
+    pub(crate) lookups: Vec<String>,
+    /// The steps that the function has counted itself.
+    pub(crate) spent: u64,
 }
 
-/// Calls a filter until it has all its lookups. `world` has their results, by `KIND NAME KEY… FIELD…`.
-///
-/// # Panics
-///
-/// Panics if the filter rejects its input.
-pub fn translate<T: TemplateFilters>(filter: &str, input: &Value, world: &Value) -> Translated {
-    let mut found = Vec::new();
-    let mut lookups = Vec::new();
-    loop {
-        let mut response = call_filter::<T>(json!({}), filter, json!({ "input": input, "found": found }), &[], &[])
-            .expect("valid input");
-        let Some(queries) = response["lookups"].as_array() else {
-            let calls = response["calls"].as_array().cloned().unwrap_or_default();
-            return Translated { value: response["value"].take(), calls, lookups };
-        };
-        for query in queries {
-            lookups.push(words(query).join(" "));
-            found.push(json!([query, world[words(query).join(" ")]]));
+struct RecordingHost<'a> {
+    world: &'a Value,
+    translated: Translated,
+    /// The open blocks, each with the number of earlier calls.
+    blocks: Vec<(Block, usize)>,
+    has_failed: bool,
+}
+
+/// Runs a function. `world` has the results of its lookups, by `KIND NAME KEY… FIELD…`.
+pub(crate) fn translate(function: &str, input: &Value, world: &Value) -> Translated {
+    let mut host = RecordingHost { world, translated: Translated::default(), blocks: Vec::new(), has_failed: false };
+    match BundledTranslator.run(function, &super::canonical(input), &mut host) {
+        Ok(text) if !host.has_failed => host.translated.value = serde_json::from_str(&text).expect("JSON"),
+        Ok(_) | Err(TranslationError::Aborted) => {}
+        Err(TranslationError::InvalidInput(message)) => panic!("invalid input: {message}"),
+    }
+    host.translated
+}
+
+// === impl RecordingHost ===
+
+impl RecordingHost<'_> {
+    fn check(&self) -> Result<(), Aborted> {
+        if self.has_failed { Err(Aborted) } else { Ok(()) }
+    }
+}
+
+impl TranslationHost for RecordingHost<'_> {
+    fn lookup(&mut self, lookup: &Lookup) -> Result<Value, Aborted> {
+        self.check()?;
+        let query = words(&json!([lookup.kind, lookup.name, lookup.key, lookup.path])).join(" ");
+        let mut result = self.world[&query].clone();
+        result.sort_all_objects();
+        self.translated.lookups.push(query);
+        Ok(result)
+    }
+
+    fn call(&mut self, function: &str, argument: Value, keywords: Value) -> Result<(), Aborted> {
+        self.check()?;
+        self.translated.calls.push(json!([function, argument, keywords]));
+        self.has_failed = function == "fail";
+        self.check()
+    }
+
+    fn spend(&mut self, steps: u64) -> Result<(), Aborted> {
+        self.translated.spent += steps;
+        self.has_failed |= self.translated.spent > FUEL;
+        self.check()
+    }
+
+    fn open(&mut self, block: Block) -> Result<(), Aborted> {
+        self.check()?;
+        self.blocks.push((block, self.translated.calls.len()));
+        Ok(())
+    }
+
+    fn close(&mut self) -> Result<bool, Aborted> {
+        let Translated { calls, fallback, .. } = &mut self.translated;
+        match self.blocks.pop().expect("a block is open") {
+            (Block::OnFailure, first) => fallback.extend(calls.drain(first..)),
+            (Block::Part { .. }, first) if self.has_failed => {
+                // Only the call of `fail` remains, as the part's finding.
+                calls.drain(first..calls.len().saturating_sub(1).max(first));
+                self.has_failed = false;
+                return Ok(false);
+            }
+            _ => {}
         }
+        self.check().map(|()| true)
     }
 }
 
 fn words(value: &Value) -> Vec<String> {
-    value.as_array().map_or_else(|| vec![crate::to_text(value)], |items| items.iter().flat_map(words).collect())
+    value.as_array().map_or_else(|| vec![super::to_text(value)], |items| items.iter().flat_map(words).collect())
 }
+
+// === impl Translated ===
 
 impl Translated {
     /// Returns the positional argument and the keyword arguments of each call of a function.
-    pub fn calls(&self, function: &str) -> Vec<(&Value, &Value)> {
+    pub(crate) fn calls(&self, function: &str) -> Vec<(&Value, &Value)> {
         self.calls.iter().filter(|call| call[0] == function).map(|call| (&call[1], &call[2])).collect()
     }
 
     /// Returns the reasons of the findings.
-    pub fn reasons(&self) -> Vec<&str> {
+    pub(crate) fn reasons(&self) -> Vec<&str> {
         let findings = [self.calls("warn"), self.calls("fail")].concat();
         findings.into_iter().filter_map(|(_, arguments)| arguments["reason"].as_str()).collect()
     }
 
     /// Returns the values that were emitted into a collection.
-    pub fn emitted(&self, collection: &str) -> Vec<&Value> {
+    pub(crate) fn emitted(&self, collection: &str) -> Vec<&Value> {
         let emissions = self.calls("emit").into_iter().filter(|(name, _)| *name == collection);
         emissions.map(|(_, arguments)| &arguments["value"]).collect()
     }
 
     /// Adds the emitted values to `world`, as the results of the lookups in their collections.
-    pub fn publish(&self, world: &mut Value) {
+    pub(crate) fn publish(&self, world: &mut Value) {
         for (collection, arguments) in self.calls("emit") {
             let key = words(&arguments["key"]);
             let value = &arguments["value"];
@@ -74,7 +138,7 @@ impl Translated {
     }
 
     /// Returns the status fields of a phase, or null.
-    pub fn status(&self, phase: &str) -> &Value {
+    pub(crate) fn status(&self, phase: &str) -> &Value {
         let mut statuses = self.calls("status").into_iter();
         statuses.find(|(_, arguments)| arguments["when"] == phase).map_or(&Value::Null, |(fields, _)| fields)
     }

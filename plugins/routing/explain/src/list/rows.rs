@@ -1,9 +1,9 @@
 //! Derives the rows of the status page from the decoded routes.
 
+use crate::translation::Translation;
 use route_list::{Listener, MatchType, Protocol, Route};
 use route_model::{CLOSED_BACKEND, text};
 use serde::{Serialize, de::IgnoredAny};
-use translation::Translation;
 
 use super::{
     CLOSED_PATHS, DeclaredEntry, DecodedRoute, ROUTE_MAPS, ROUTES, entries, labels, listeners,
@@ -77,12 +77,15 @@ struct OptionalMaps {
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<RowSources> {
+pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> crate::translation::Result<RowSources> {
     let services = super::tcp_services(&mut RenderLookups(translation));
     Ok(RowSources { maps: ROUTE_MAPS.into(), routes: services.iter().map(RouteRow::from_route).collect() })
 }
 
-pub(crate) fn routes(translation: &mut Translation, entries: Vec<DeclaredEntry>) -> translation::Result<Vec<RouteRow>> {
+pub(crate) fn routes(
+    translation: &mut Translation,
+    entries: Vec<DeclaredEntry>,
+) -> crate::translation::Result<Vec<RouteRow>> {
     let render = &mut RenderLookups(translation);
     let maps = OptionalMaps::find(render);
     let listeners = listeners::find(render, &entries);
@@ -145,11 +148,11 @@ impl RouteRow {
             row.add_policies(render, maps, weighted);
             row.add_target(weighted, maps.closed_paths && is_under_closed_path(render, decoded, weighted));
         }
-        row.policies = translation::distinct(row.policies);
+        row.policies = crate::translation::distinct(row.policies);
 
         for target in row.targets.iter_mut().filter(|_| maps.nearby) {
             let copies = target.backend.iter().flat_map(|name| render.starting_with(NEARBY, &format!("{name}|")));
-            target.copies = translation::distinct(copies.map(|entry| entry.value).collect());
+            target.copies = crate::translation::distinct(copies.map(|entry| entry.value).collect());
         }
         row
     }

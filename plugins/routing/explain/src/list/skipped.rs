@@ -1,8 +1,8 @@
 //! Lists the host names in objects that have findings. The plugin host keeps only the names without a route.
 
+use crate::translation::Translation;
 use serde::Deserialize;
 use serde_json::Value;
-use translation::Translation;
 
 use crate::words::printable;
 
@@ -25,7 +25,7 @@ pub(crate) struct ObjectWithFindings {
 pub(crate) fn hosts(
     _: &mut Translation,
     objects: Vec<ObjectWithFindings>,
-) -> translation::Result<Vec<(usize, Vec<String>)>> {
+) -> crate::translation::Result<Vec<(usize, Vec<String>)>> {
     Ok(objects.iter().map(|object| (object.owner, object.hosts())).collect())
 }
 
@@ -40,8 +40,9 @@ impl ObjectWithFindings {
         let rule_hosts = items("rules").map(|rule| &rule["host"]);
         let all = rule_hosts.chain(items("hostnames")).chain(items("hosts"));
         let names = all.chain([&self.spec["host"], &self.spec["hostname"]]).filter_map(Value::as_str);
-        let hosts =
-            translation::distinct(names.filter(|name| !name.is_empty()).take(MAX_HOSTS).map(printable).collect());
+        let hosts = crate::translation::distinct(
+            names.filter(|name| !name.is_empty()).take(MAX_HOSTS).map(printable).collect(),
+        );
         if hosts.is_empty() && ROUTE_KINDS.contains(&self.kind.as_str()) { vec![String::new()] } else { hosts }
     }
 }

@@ -30,7 +30,7 @@ fn is_tested_with_requests(key: &str) -> bool {
 #[ignore = "make test-proxy"]
 fn table_marks_exactly_the_annotations_that_the_library_reads() -> Result<()> {
     let keys = basic_keys()?;
-    let source = read(&root().join("plugins/routing/routes/src/annotations/basic.rs"))?;
+    let source = read(&root().join("host/controller/translator/src/annotations/basic.rs"))?;
     let constant = |start| between(&source, start, "];\n").next().context("basic.rs lacks a list of annotations");
     let backend = constant("const BACKEND")?.split('"').skip(1).step_by(2);
     let policy = constant("const POLICY")?.lines().filter_map(|row| row.split('"').nth(3));
@@ -42,7 +42,7 @@ fn table_marks_exactly_the_annotations_that_the_library_reads() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn table_lists_exactly_the_balancing_algorithms() -> Result<()> {
     let keys = basic_keys()?;
-    let source = read(&root().join("plugins/routing/routes/src/annotations/basic.rs"))?;
+    let source = read(&root().join("host/controller/translator/src/annotations/basic.rs"))?;
     let (_, entry) = keys.iter().find(|(key, _)| key == "load-balance").context("no load-balance key")?;
     let pattern =
         between(&source, "checked(\"load-balance\", text, \"", "\"").next().context("no load-balance pattern")?;

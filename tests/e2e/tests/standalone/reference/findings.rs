@@ -44,9 +44,9 @@ fn codes() -> Result<BTreeSet<String>> {
     let mut add =
         |pattern: &Regex, text: &str| codes.extend(pattern.captures_iter(text).map(|groups| groups[1].to_owned()));
 
-    let plugins = read(&root().join("plugins/routing/translation/src/finding.rs"))?;
-    let variants = plugins.split_once("pub enum Reason {").and_then(|(_, rest)| rest.split_once('}'));
-    add(&Regex::new(r"(?m)^ +(\w+),$")?, variants.context("the plugins have no enum Reason")?.0);
+    let plugins = read(&root().join("host/controller/translator/src/translation/finding.rs"))?;
+    let variants = plugins.split_once("enum Reason {").and_then(|(_, rest)| rest.split_once('}'));
+    add(&Regex::new(r"(?m)^ +(\w+),$")?, variants.context("the translator has no enum Reason")?.0);
 
     // The argument of `warn` or `fail` in a template, and a row in the tables of `haptic migrate`.
     let argument = Regex::new(r#"\breason=["'](\w+)"#)?;

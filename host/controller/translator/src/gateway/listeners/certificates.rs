@@ -1,12 +1,12 @@
 //! The certificates of listeners, and the names that each one serves.
 
+use crate::translation::{Certificate, Query, Reason, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use translation::{Certificate, Query, Reason, Result, Translation};
 
 use super::{ListenerReport, ObjectListeners};
-use crate::{
+use crate::gateway::{
     certificates::check_key_pair,
     conditions::Problem,
     objects::Listener,
@@ -77,7 +77,6 @@ impl ObjectListeners<'_> {
             }
             terminating_listeners.push((*listener, port, report, secrets));
         }
-        translation.wait()?;
         for (listener, port, report, secrets) in terminating_listeners {
             let mut loaded = Vec::new();
             for secret in secrets {

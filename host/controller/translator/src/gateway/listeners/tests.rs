@@ -1,7 +1,5 @@
+use crate::translation::testing::{Translated, translate};
 use serde_json::{Value, json};
-use translation::testing::{Translated, translate};
-
-use crate::GatewayApi;
 
 /// Runs a stage, and adds what it has emitted to the results of later lookups.
 fn run(world: &mut Value, stage: &str, item: &Value) -> Translated {
@@ -10,7 +8,7 @@ fn run(world: &mut Value, stage: &str, item: &Value) -> Translated {
         "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
     });
     let input = json!({ "item": item, "settings": settings });
-    let translated = translate::<GatewayApi>(&format!("haptic_gateway_{stage}"), &input, world);
+    let translated = translate(&format!("haptic_gateway_{stage}"), &input, world);
     translated.publish(world);
     translated
 }

@@ -1,10 +1,10 @@
 //! The validation of one listener, apart from its certificates.
 
+use crate::translation::{Finding, Query, Reason, Result, Translation};
 use serde_json::json;
-use translation::{Finding, Query, Reason, Result, Translation};
 
 use super::{ListenerReport, ObjectListeners};
-use crate::{
+use crate::gateway::{
     claims::{MINIMUM_TLS_VERSION, wider_hosts},
     conditions::Problem,
     objects::{Listener, ListenerMode, ProtocolFamily},

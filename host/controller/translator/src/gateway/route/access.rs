@@ -1,16 +1,16 @@
 //! The access control of a route: the operator's default, and annotations that haptic cannot enforce on it.
 
-use route_model::{AddressAction as Verdict, Policy, regex};
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
-use translation::{
+use crate::translation::{
     Finding, Query, Reason, Result, Translation, controller_key_name,
     policies::{CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION, POLICY_ANNOTATION},
     to_text,
 };
+use route_model::{AddressAction as Verdict, Policy, regex};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
 
 use super::{Route, parents::Attachment, problems::RouteProblems};
-use crate::rule::RouteKind;
+use crate::{annotations::restricting::suggests_restriction, gateway::rule::RouteKind};
 
 /// The names of the annotations that a route reads.
 const OWN_ANNOTATIONS: [&str; 3] = ["default-auth", CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION];
@@ -34,12 +34,10 @@ struct DefaultAccess {
     policy: Policy,
 }
 
-/// Returns the annotation keys that restrict access. It calls the plugin `routes`, which has the option tables.
-fn restrictions(translation: &mut Translation, annotations: &Map<String, Value>) -> Result<Vec<String>> {
-    if annotations.is_empty() {
-        return Ok(Vec::new());
-    }
-    translation.get(Query::translation("haptic_unenforced_keys", &json!({ "annotations": annotations })))
+/// Returns the annotation keys that restrict access.
+fn restrictions(annotations: &Map<String, Value>) -> Vec<String> {
+    let restricting = annotations.iter().filter(|(key, value)| suggests_restriction(key, value));
+    restricting.map(|(key, _)| key.clone()).collect()
 }
 
 /// Returns the name of an annotation of haptic or of another ingress controller.
@@ -95,7 +93,10 @@ impl Route<'_> {
         let has_policies =
             access.has_default_checks || !self.policies.is_empty() || !self.inheritance.policies.is_empty();
         if access.is_closed || has_policies || self.filters().any(restricts_access) {
-            translation.on_failure(|translation| self.close_hosts(translation, attachments));
+            translation.on_failure(|translation| {
+                self.close_hosts(translation, attachments);
+                Ok(())
+            })?;
         }
         Ok(access)
     }
@@ -112,11 +113,10 @@ impl Route<'_> {
         }
         let found: Option<DefaultAccess> =
             translation.get(Query::first("default-access", json!([with_auth.to_string()])))?;
-        translation.wait()?;
         let Some(default) = found else {
             // The unit that reads the default has failed.
             let given: Map<String, Value> = translation.get(Query::setting("default_annotations"))?;
-            let closed = !restrictions(translation, &given)?.is_empty();
+            let closed = !restrictions(&given).is_empty();
             return Ok(DefaultAccess { closed, ..DefaultAccess::default() });
         };
         let is_unsafe = default.needs_host && self.has_unsafe_hosts();
@@ -134,7 +134,7 @@ impl Route<'_> {
                 given.insert(key.clone(), value.clone());
             }
         }
-        let restricting = restrictions(translation, &given)?;
+        let restricting = restrictions(&given);
         let mut keys = Vec::new();
         for key in given.keys() {
             let misspelt = Query::filter(

@@ -1,11 +1,11 @@
 //! The references of a route to its backends. Routes share a backend if it has the same key.
 
+use crate::translation::{Query, Reason, Result, Translation, to_text};
 use route_model::text;
 use serde_json::{Value, json};
-use translation::{Query, Reason, Result, Translation, to_text};
 
 use super::{Route, RouteScope};
-use crate::{
+use crate::gateway::{
     conditions::Problem,
     objects::{Reference, items, read},
     permissions::Referrer,
@@ -61,7 +61,7 @@ fn find_invalid_policy(translation: &mut Translation, namespace: &str, service: 
     let policies = [port, ""]
         .map(|section| translation.value(Query::first("gateway-policies", json!([namespace, service, section]))));
     let policy = policies.into_iter().find(|policy| !policy.is_null())?;
-    let Problem(reason, message) = translation::parse(&policy["problem"]).ok()?;
+    let Problem(reason, message) = crate::translation::parse(&policy["problem"]).ok()?;
     Some(Problem(reason, format!("BackendTLSPolicy {namespace}/{} is invalid: {message}", to_text(&policy["name"]))))
 }
 

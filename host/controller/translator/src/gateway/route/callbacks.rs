@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use route_model::Match;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
-use translation::{
+use crate::translation::{
     Finding, Query, Translation,
     callbacks::{self, match_length},
     policies::Effect,
 };
+use route_model::Match;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::{Route, RouteScope, neighbours::Comparison};
-use crate::permissions::with_wildcards;
+use crate::gateway::permissions::with_wildcards;
 
 const COVERED: &str = "_gateway-covered-callbacks";
 

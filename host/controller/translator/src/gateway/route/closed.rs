@@ -1,12 +1,12 @@
 //! Closes a protected route whose unit has failed. It reads neither backends nor policies, so that it works whichever
 //! other step has failed.
 
+use crate::translation::{Result, Translation, policies::attached};
 use route_model::{CLOSED_BACKEND, Target};
 use serde::Serialize;
-use translation::{Result, Translation, policies::attached};
 
 use super::{Attachment, Route, RouteAccess, RouteProblems, RouteScope, RuleRoutes, UsedReferences};
-use crate::{
+use crate::gateway::{
     objects::{GatewayInput, items},
     rule,
 };
@@ -23,7 +23,6 @@ pub(crate) fn close(translation: &mut Translation, input: GatewayInput) -> Resul
     let mut route = Route::new(&input)?;
     route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
     let Ok((_, attachments)) = route.attach(translation) else { return Ok(None) };
-    translation.wait()?;
     let group: Vec<_> = attachments.iter().filter(|attachment| attachment.is_valid).collect();
     if group.is_empty() || !route.is_protected(translation, &attachments) {
         return Ok(None);

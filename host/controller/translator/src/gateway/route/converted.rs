@@ -1,15 +1,15 @@
 //! The annotations with which a route takes the place of an Ingress. `haptic migrate convert` writes them.
 
-use route_model::{CLOSED_BACKEND, Match, PathType, Target};
-use serde_json::json;
-use translation::{
+use crate::translation::{
     Metadata, Query, Result, Translation,
     policies::{CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION, MAX_POLICIES, attached},
     to_text,
 };
+use route_model::{CLOSED_BACKEND, Match, PathType, Target};
+use serde_json::json;
 
 use super::{RouteScope, RuleRoutes};
-use crate::rule::{CombinedFilters, RouteKind};
+use crate::gateway::rule::{CombinedFilters, RouteKind};
 
 /// The backend that responds with 404.
 const NO_BACKEND: &str = "haptic-default";

@@ -1,11 +1,11 @@
 //! The findings about a route that depend on other routes.
 
+use crate::translation::{Detail, Finding, Query, Reason, Result, Translation};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Detail, Finding, Query, Reason, Result, Translation};
 
 use super::{Route, callbacks::Callback, parents::Attachment, patterns::Pattern};
-use crate::{objects::GatewayInput, permissions::with_wildcards, rule::RouteKind};
+use crate::gateway::{objects::GatewayInput, permissions::with_wildcards, rule::RouteKind};
 
 /// The collection of [`Comparison`]s by route.
 const COMPARISONS: &str = "_gateway-guarded-patterns";
@@ -16,7 +16,7 @@ const MAX_FINDINGS: usize = 8;
 pub(super) enum Comparison {
     Pattern(Pattern),
     Callback(Callback),
-    CoveredCallback(translation::callbacks::Callback),
+    CoveredCallback(crate::translation::callbacks::Callback),
 }
 
 /// Emits the key of a route, which is the unit's item, if the route may have findings. The next stage then reads only

@@ -1,13 +1,13 @@
 //! The listeners that a route attaches to.
 
-use serde_json::{Map, Value, json};
-use translation::{
+use crate::translation::{
     Finding, Phase, Query, Reason, Result, Stop, Translation, distinct,
     policies::{Level, attached},
 };
+use serde_json::{Map, Value, json};
 
 use super::{Route, policies::gateway_policy_level};
-use crate::{
+use crate::gateway::{
     conditions::{ACCEPTED, Problem},
     listeners::{ParentListener, RouteParent},
     objects::{GROUP, ListenerMode, ProtocolFamily, Reference, read},

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Finding, Query, Reason, Result, Translation};
 use route_model::{CLOSED_BACKEND, Match, PathType, Restrictions, Target, Winner, text};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use translation::{Finding, Query, Reason, Result, Translation};
 
 use super::{RouteScope, neighbours::Comparison};
 

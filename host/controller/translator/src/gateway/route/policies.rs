@@ -1,15 +1,15 @@
 //! The RoutePolicies of a rule. The plugin `routes` computes their effect.
 
-use route_model::{Match, Target};
-use serde_json::{Value, json};
-use translation::{
+use crate::translation::{
     Query, Reason, Result, Translation,
     policies::{Attached, Effect, IngressDefaults, Level, PolicyRequest, Service, attached, exists},
     to_text,
 };
+use route_model::{Match, Target};
+use serde_json::{Value, json};
 
 use super::RouteScope;
-use crate::{
+use crate::gateway::{
     conditions::Problem,
     listeners::RouteParent,
     objects::{Reference, read},
@@ -105,10 +105,8 @@ impl RouteScope<'_> {
                 has_unsafe_hosts: self.route.has_unsafe_hosts(),
                 is_http: self.kind != RouteKind::Stream,
             };
-            let found: Option<Effect> = translation.get(Query::translation("haptic_policy_target", &request))?;
             let targets = effect.targets;
-            effect =
-                found.unwrap_or(Effect { closed: Some("its policies have no result".to_owned()), ..Effect::default() });
+            effect = crate::policies::target::apply(translation, request)?;
             if effect.targets.is_empty() {
                 effect.targets = targets;
             }

@@ -1,10 +1,10 @@
 //! What the status of a route reports.
 
+use crate::translation::{Finding, Phase, Reason, Translation, distinct};
 use serde_json::json;
-use translation::{Finding, Phase, Reason, Translation, distinct};
 
 use super::parents::ParentStatus;
-use crate::{
+use crate::gateway::{
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem, RESOLVED_REFS},
     rule::TranslatedRule,
 };

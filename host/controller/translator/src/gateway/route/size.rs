@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Query, Result, Stop, Translation};
 use serde_json::{Value, json};
-use translation::{Query, Result, Stop, Translation};
 
 use super::{Attachment, Route};
-use crate::objects::items;
+use crate::gateway::objects::items;
 
 /// The size limit. It fits two policies of the largest size on each of the 256 backends that Gateway API allows.
 const MAX_BYTES: usize = 8_000_000;
@@ -25,7 +25,6 @@ impl Route<'_> {
             let options = translation.value(Query::first("_route-policies", json!(key)).field(&["options"]));
             bytes = bytes.saturating_add(options.to_string().len().saturating_mul(count));
         }
-        translation.wait()?;
         if bytes <= MAX_BYTES {
             return Ok(());
         }

@@ -1,9 +1,9 @@
 //! The filter `ExternalAuth`.
 
+use crate::translation::{distinct, non_empty};
 use route_model::{AccessControl, Destination, ExternalAuth, text};
 use serde::Deserialize;
 use serde_json::Value;
-use translation::{distinct, non_empty};
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

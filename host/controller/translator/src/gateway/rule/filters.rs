@@ -1,12 +1,12 @@
 //! The filters of a rule or of one of its backends.
 
+use crate::translation::{distinct, non_empty};
 use route_model::{Filters, HeaderNames, Headers, regex, text};
 use serde::Deserialize;
 use serde_json::Value;
-use translation::{distinct, non_empty};
 
 use super::{NamedValue, external_auth::AuthFilter, first_of_each, matches::RuleMatch};
-use crate::objects::or_default;
+use crate::gateway::objects::or_default;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

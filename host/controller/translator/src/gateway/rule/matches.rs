@@ -1,12 +1,12 @@
 //! The matches of a rule.
 
+use crate::translation::to_text;
 use route_model::{Match, Operator, PathType, Subject, Test, can_match_path, text};
 use serde::Deserialize;
 use serde_json::Value;
-use translation::to_text;
 
 use super::{NamedValue, RouteKind, first_of_each};
-use crate::objects::or_default;
+use crate::gateway::objects::or_default;
 
 const REGEX: &str = "RegularExpression";
 

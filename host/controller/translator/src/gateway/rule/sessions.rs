@@ -1,9 +1,9 @@
 //! The field `sessionPersistence` of a rule.
 
+use crate::translation::{pair, parse};
 use route_model::{Target, regex, text};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use translation::{pair, parse};
 
 use super::settings::milliseconds;
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::to_text;
 use route_model::{Filters, regex};
 use serde::Deserialize;
 use serde_json::Value;
-use translation::to_text;
 
 const DEFAULT_RETRIES: u64 = 1;
 /// Before HAProxy 3.4, a request keeps its connection during the pause even if the client has left.

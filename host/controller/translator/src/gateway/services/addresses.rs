@@ -1,10 +1,10 @@
 //! The addresses in the status of a Gateway.
 
+use crate::translation::{Query, Reason, Result, Translation};
 use serde_json::{Value, json};
-use translation::{Query, Reason, Result, Translation};
 
 use super::{Services, name};
-use crate::{
+use crate::gateway::{
     claims::usable_addresses,
     conditions::Problem,
     objects::{GatewaySettings, items},
@@ -31,7 +31,6 @@ impl GatewayAddresses {
     ) -> Result<Self> {
         let services = Services::read(translation)?;
         let usable = usable_addresses(requested);
-        translation.wait()?;
         let (assigned, mut waiting) = if settings.sharing.includes(gateway) {
             from_ingresses(translation, settings, usable)?
         } else if services.enabled {
@@ -68,7 +67,6 @@ fn from_service(
 ) -> Result<AddressLookup> {
     let name = name(translation, settings, gateway)?;
     let bindings = PortBinding::usable(translation, gateway)?;
-    translation.wait()?;
     let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
     let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
     let assigned = if services.kind_for(&service) == "LoadBalancer" {

@@ -3,8 +3,8 @@
 //! The API server rejects a Service whose immutable fields differ, and with it every change of its ports. An existing
 //! Service therefore keeps them.
 
+use crate::translation::{Finding, Reason, Translation};
 use serde_json::{Value, json};
-use translation::{Finding, Reason, Translation};
 
 use super::Services;
 

@@ -1,13 +1,13 @@
 //! The certificates of shared listeners. A listener never replaces the certificate that an Ingress has for a host.
 
+use crate::translation::{Finding, Query, Reason, Result, Translation, distinct};
 use serde_json::{Value, json};
-use translation::{Finding, Query, Reason, Result, Translation, distinct};
 
 use super::{
     claims::{INGRESS_CERTIFICATES, INGRESS_CLAIMS, ROUTE_CLAIMS},
     holders::parent_wildcard,
 };
-use crate::{
+use crate::gateway::{
     listeners::{KeyPair, MAX_EXCLUSIONS, closest_certificates},
     permissions::{covers, with_wildcards},
 };
@@ -51,7 +51,6 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
         names.dedup();
         names.retain(|covered| !has_narrower_claim(translation, name, covered));
     }
-    translation.wait()?;
     for name in names {
         let closest = closest_certificates(&pairs, name);
         let mut filters = vec![name.to_owned()];
@@ -91,7 +90,6 @@ fn listener_certificates(translation: &mut Translation, gateway: &str, name: &st
         translation.get::<Option<Vec<KeyPair>>>(Query::first(LISTENER_CERTIFICATES, json!([gateway, host])))
     });
     let by_host: Vec<_> = by_host.collect::<Result<_>>()?;
-    translation.wait()?;
     Ok(by_host.into_iter().flatten().next().unwrap_or_default())
 }
 

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation, policies::attached};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use translation::{Finding, Metadata, Query, Reason, Result, Translation, policies::attached};
 
 use super::moving::protect_paths;
-use crate::{
+use crate::gateway::{
     listeners::{ParentListener, RouteParent},
     objects::{GROUP, GatewayInput, GatewaySettings, Reference, items, read},
     permissions::{admits, with_wildcards},

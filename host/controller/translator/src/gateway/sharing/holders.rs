@@ -1,8 +1,8 @@
 //! Assigns each name on the shared ports to the Ingresses or to a Gateway, and reports conflicts on the losing objects.
 
+use crate::translation::{Detail, Finding, Metadata, Phase, Query, Reason, Result, Translation, parse};
 use serde::Serialize;
 use serde_json::{Value, json};
-use translation::{Detail, Finding, Metadata, Phase, Query, Reason, Result, Translation, parse};
 
 use super::{
     certificates::{keep_certificate, keep_listener_certificate, serve_certificates},
@@ -12,7 +12,7 @@ use super::{
     },
     moving::{self, GatewayHost},
 };
-use crate::{
+use crate::gateway::{
     conditions::{Conditions, PROGRAMMED, Problem},
     objects::GatewayInput,
     permissions::with_wildcards,
@@ -137,7 +137,6 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
             translation.status(Phase::Rendered, json!({ "parents": [entry] }));
         }
     }
-    translation.wait()?;
     ingress_owned.sort();
     ingress_owned.dedup();
     moving::publish_moving_hosts(translation, &input, ingress_owned)?;

@@ -6,17 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::translation::{Metadata, Query, Result, Translation};
 use route_model::{CLOSED_BACKEND, MOVED_BACKEND, Match, PathType, Subject, Target, pattern, regex};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Metadata, Query, Result, Translation};
 
 use super::{
     certificates::replace_certificate,
     claims::{HostClaim, INGRESS_CLAIMS, TENANT_CLAIMS},
     holders::parent_wildcard,
 };
-use crate::{
+use crate::gateway::{
     objects::{GatewayInput, items},
     rule::{RouteKind, parse_matches},
 };
@@ -125,7 +125,6 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
     let hosts: Vec<GatewayHost> = translation.get(Query::first(MOVING_ROUTES, route_key(&input, &metadata)))?;
     let paths = paths(translation, &input, &metadata)?;
     let mut routes = Vec::new();
-    translation.wait()?;
     for host in &hosts {
         // The frontend's rules extract the Gateway from this name. `_` is a safe separator, because no object name has
         // one.
@@ -277,7 +276,6 @@ impl GatewayHost {
             return Ok(true);
         }
         let owned_name = self.ingress_owned_name(translation);
-        translation.wait()?;
         for key in translation.get::<Vec<Value>>(Query::keys(TENANT_CLAIMS, json!([owned_name])))? {
             if self.has_ingress(translation, key[1].as_str().unwrap_or_default()) {
                 let claim: Option<HostClaim> = translation.get(Query::first(TENANT_CLAIMS, key))?;

@@ -1,9 +1,9 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use crate::translation::testing::{Translated, translate};
 use serde_json::{Value, json};
-use translation::testing::{Translated, translate};
 
-use crate::{GatewayApi, listeners::MAX_EXCLUSIONS};
+use crate::gateway::listeners::MAX_EXCLUSIONS;
 
 fn run(stage: &str, item: &Value, world: &Value) -> Translated {
     let settings = json!({
@@ -11,7 +11,7 @@ fn run(stage: &str, item: &Value, world: &Value) -> Translated {
         "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
     });
     let input = json!({ "item": item, "kind": "HTTPRoute", "settings": settings });
-    translate::<GatewayApi>(&format!("haptic_gateway_{stage}"), &input, world)
+    translate(&format!("haptic_gateway_{stage}"), &input, world)
 }
 
 /// Returns the lookup results for a route that was created in 2020 and claims `name`.
@@ -32,7 +32,7 @@ fn add_ingress(world: &mut Value, namespace: &str, created: &str, host: &str) {
     let spec = json!({ "rules": [{ "host": host }], "tls": [{ "secretName": "own" }] });
     let input =
         json!({ "metadata": metadata, "spec": spec, "options": {}, "is_protected": true, "untrusted_tenants": false });
-    translate::<GatewayApi>("haptic_gateway_shared_ingress", &input, world).publish(world);
+    translate("haptic_gateway_shared_ingress", &input, world).publish(world);
     run("holder", &json!([host]), world).publish(world);
     run("ingress_hosts", &json!({ "metadata": metadata }), world).publish(world);
 }
@@ -87,7 +87,7 @@ fn half_moved(namespace: &str, path: &str, is_protected: bool) -> Value {
     let input = json!({
         "metadata": metadata, "spec": spec, "options": {}, "is_protected": is_protected, "untrusted_tenants": false,
     });
-    translate::<GatewayApi>("haptic_gateway_shared_ingress", &input, &world).publish(&mut world);
+    translate("haptic_gateway_shared_ingress", &input, &world).publish(&mut world);
     run("holder", &json!(["a.test"]), &world).publish(&mut world);
     world
 }

@@ -4,11 +4,11 @@
 //! before any listener is programmed. A wildcard listener is rejected entirely if it covers a name to which another
 //! namespace has a better claim.
 
+use crate::translation::{Metadata, Query, Result, Translation, parse};
 use serde_json::{Value, json};
-use translation::{Metadata, Query, Result, Translation, parse};
 
 use super::{ClaimPhase, GatewayClaims, NEXT_STEP, NamespaceClaim, is_tenant, wider_wildcards};
-use crate::{
+use crate::gateway::{
     claims::ListenerOwner,
     listeners::{ParentListener, RouteParent},
     objects::{GatewayInput, GatewaySpec, Listener, ProtocolFamily},

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Finding, Query, Reason, Result, Translation, parse};
 use serde::Serialize;
 use serde_json::json;
-use translation::{Finding, Query, Reason, Result, Translation, parse};
 
 use super::{ClaimPhase, is_tenant, owner, wider_wildcards};
-use crate::{
+use crate::gateway::{
     listeners::ParentListener,
     objects::{GatewayInput, ListenerMode, or_default},
 };

@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
+use crate::translation::without_nulls;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use translation::without_nulls;
 
 use crate::options::{Options, is_on, positive};
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Finding, Query, Result, Stop, Translation, annotation_field, to_text};
 use serde::Deserialize;
 use serde_json::json;
-use translation::{Finding, Query, Result, Stop, Translation, annotation_field, to_text};
 
 use crate::{
     annotations::{basic, unhandled},
@@ -181,7 +181,6 @@ fn read_or_close(
             let rules = BackendRules::for_backend(&backend, HaproxyVersion::default());
             let is_printable =
                 is_default(&rules) || translation.value(Query::new("rules", FIELD, json!([rules]))) == true;
-            translation.wait()?;
             Ok(is_printable.then_some(backend))
         }
     }

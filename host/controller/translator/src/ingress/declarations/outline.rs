@@ -1,7 +1,7 @@
 //! The routes of an Ingress with their options, from which `haptic migrate convert` writes Gateway API objects.
 
+use crate::translation::{Query, Result, Translation};
 use serde_json::{Value, json};
-use translation::{Query, Result, Translation};
 
 use super::{admission::AppliedAnnotations, tls::Certificate};
 use crate::{

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::translation::{Finding, Metadata, Result, Stop, Translation, to_text};
 use route_model::{CLOSED_BACKEND, Route, Target, text};
 use serde::Serialize;
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Result, Stop, Translation, to_text};
 
 use super::admission::AppliedAnnotations;
 use crate::{

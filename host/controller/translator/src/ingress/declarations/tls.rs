@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::translation::{Detail, Finding, Reason, Translation, annotation_field, non_empty, pair, to_text};
 use route_model::{regex, text};
 use serde::Serialize;
 use serde_json::Value;
-use translation::{Detail, Finding, Reason, Translation, annotation_field, non_empty, pair, to_text};
 
 use super::admission::AppliedAnnotations;
 use crate::{

@@ -4,7 +4,7 @@ mod hosts;
 
 use std::collections::BTreeMap;
 
-use translation::{Metadata, Result, Translation, non_empty};
+use crate::translation::{Metadata, Result, Translation, non_empty};
 
 use super::{AnnotatedPlan, PathTarget, Plan, PlanContext, PlannedPath, implicit};
 use crate::{
@@ -246,7 +246,7 @@ impl Planner<'_> {
             && !policy.is_empty()
             && PolicyTexts::from_policy(&*policy).may_use_variable("server_name")
         {
-            policy.variables.push(translation::pair("server_name", host));
+            policy.variables.push(crate::translation::pair("server_name", host));
         }
         for finding in &findings {
             translation.warn(finding);

@@ -1,8 +1,8 @@
 //! The per-host parts of a plan: aliases, catch-all routes, redirects and certificates.
 
+use crate::translation::{Query, Result, Translation};
 use route_model::{PathType, Target, text};
 use serde_json::{Value, json};
-use translation::{Query, Result, Translation};
 
 use super::{Planner, ScopedOptions};
 use crate::{
