@@ -8,10 +8,10 @@ pub(crate) mod service_servers;
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Detail, Finding, Reason, Result, Stop, Translation, parse, to_text};
+use crate::translation::{Collection, Detail, Finding, Reason, Result, Stop, Translation, parse, to_text};
 use route_model::text;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::{
     endpoints::{NearbyCopy, Server, Slice},
@@ -26,6 +26,12 @@ use crate::{
     is_default,
     options::{BackendProtocol, OptionMap, Options},
 };
+
+/// The set of the rendered backends of Gateway API routes, by name.
+const RENDERED_BACKENDS: Collection<(String,), bool> = Collection::new("_gateway-rendered-backends");
+
+/// The outage of each such backend that has no usable server, by name.
+const OUTAGES: Collection<(String,), Outage> = Collection::new("_gateway-backend-problems");
 
 /// Kubernetes allows longer names than HAProxy's runtime API does.
 const MAX_NAME: usize = 250;
@@ -187,9 +193,9 @@ pub(crate) fn resolve(translation: &mut Translation, mut input: BackendInput) ->
     }
     let outage = input.add_servers(translation, &mut resolved)?;
     if backend.gateway.is_some() {
-        translation.emit("_gateway-rendered-backends", json!([backend.name]), true.into());
+        RENDERED_BACKENDS.insert(translation, (&backend.name,));
         if let Some(outage) = outage {
-            translation.emit("_gateway-backend-problems", json!([backend.name]), json!(outage));
+            OUTAGES.emit(translation, (&backend.name,), &outage);
         }
     }
     Ok(resolved)

@@ -2,7 +2,7 @@
 //!
 //! The checks of an object are declared once, from its own options. They never merge with those of another object.
 //!
-//! The declaring unit is `_route-policy`, `ingress`, or `_default-checks` for the defaults. The filter requests the
+//! The declaring unit is `_route-policy`, `ingress`, or `_default-checks` for the defaults. The translator requests the
 //! lookup `check`, for which `_request-checks` reads the Secrets. Routes get only the result.
 
 mod firewall;
@@ -10,7 +10,7 @@ pub(crate) mod ingress;
 pub(crate) mod limitations;
 mod settings;
 
-use crate::translation::{Detail, Finding, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Detail, Finding, Query, Reason, Result, Translation};
 use route_model::Check;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,12 +19,13 @@ use self::settings::Secret;
 pub(crate) use self::settings::{PluginUse, find_problem, issuers};
 use crate::{
     alternatives::{self, Notation},
+    annotations::defaults::DEFAULT_OPTIONS,
     ingress::references::References,
     options::Options,
 };
 
-/// The collection with the checks of the setting `default_annotations`. It is empty if they cannot be enforced.
-const DEFAULTS: &str = "_default-checks";
+/// The checks of the setting `default_annotations`, under the empty key. It is empty if they cannot be enforced.
+const DEFAULTS: Collection<(), Vec<DeclaredCheck>> = Collection::new("_default-checks");
 
 /// A group of check options. A policy that sets one of them replaces the whole group from other policies of the same
 /// object.
@@ -143,10 +144,10 @@ pub(crate) fn declare(
 /// Declares and emits the checks of the setting `default_annotations`.
 pub(crate) fn declare_defaults(translation: &mut Translation, input: DefaultsInput) -> Result<()> {
     let DefaultsInput { namespace } = input;
-    let options: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
+    let options: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
     alternatives::report(translation, &options, Notation::Annotations);
     if let Some(checks) = declare(translation, CheckOwner::Defaults(&namespace), &options)? {
-        translation.emit(DEFAULTS, json!([]), json!(checks));
+        DEFAULTS.emit(translation, (), &checks);
     }
     Ok(())
 }
@@ -155,7 +156,7 @@ pub(crate) fn declare_defaults(translation: &mut Translation, input: DefaultsInp
 pub(crate) fn read_default_checks(
     translation: &mut Translation,
 ) -> Result<std::result::Result<Vec<DeclaredCheck>, String>> {
-    let found: Option<Vec<DeclaredCheck>> = translation.get(Query::first(DEFAULTS, json!([])))?;
+    let found = DEFAULTS.first(translation, ())?;
     let problem = "a check of the setting default_annotations cannot be enforced; see the configuration's findings";
     Ok(found.ok_or(problem.to_owned()))
 }

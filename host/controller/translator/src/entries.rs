@@ -1,14 +1,17 @@
-//! The filter behind `declare_route`.
+//! The function behind `declare_route`.
 
 mod groups;
 mod position;
 
-use crate::translation::{Finding, Query, Reason, Stop, Translation, decode};
+use crate::translation::{Collection, Finding, Query, Reason, Stop, Translation, decode};
 use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json, value::RawValue};
 
 pub(crate) use self::groups::EntryGroup;
+
+/// The set of the listeners that have routes with wildcard hosts, by map and listener.
+const WILDCARD_LISTENERS: Collection<(String, String), bool> = Collection::new("routing-wildcards");
 
 pub(crate) const FIX_ROUTE: &str = "fix or shorten the settings of the route";
 
@@ -99,7 +102,7 @@ impl Encoder {
     pub(crate) fn groups(self, translation: &mut Translation, mut route: Route) -> Result<Vec<EntryGroup>, String> {
         let entries = self.entries(&mut route)?;
         if let Some(listener) = route.listener.filter(|_| route.hosts.iter().any(|host| host.starts_with("*."))) {
-            translation.emit("routing-wildcards", json!(["routes.map", listener]), true.into());
+            WILDCARD_LISTENERS.insert(translation, ("routes.map", listener));
         }
         Ok(groups::group_entries(entries, route.yields))
     }

@@ -1,11 +1,10 @@
 //! RoutePolicies. Each is read and resolved once, in its own namespace, and routes then combine the results.
 //!
 //! 1. `_route-policy` renders one unit per policy, before the annotations are read. It emits the policy's targets
-//!    without a filter, so that a policy that cannot be read still closes them. A filter then reads the fields with
+//!    in the template, so that a policy that cannot be read still closes them. [`read`] then reads the fields with
 //!    the table of the native annotations, and resolves their references.
-//! 2. An Ingress lays those fields over its annotations. For a rule of Gateway API, the plugin `gateway-api` passes the
-//!    names of the policies to `haptic_policy_target`, which merges them and returns the target and the backend's
-//!    variant.
+//! 2. An Ingress lays those fields over its annotations. A rule of Gateway API passes the names of the policies to
+//!    [`target::apply`], which merges them and returns the target and the backend's variant.
 //! 3. `_route-policy-status` reports to the objects that have used the policy.
 
 pub(crate) mod filters;
@@ -20,7 +19,9 @@ pub(crate) mod target;
 #[cfg(test)]
 mod tests;
 
-use crate::translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls};
+use crate::translation::{
+    Collection, Detail, Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls,
+};
 use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -33,6 +34,12 @@ use crate::{
     ingress::references::{References, ResolvedReferences},
     options::{OptionMap, Options},
 };
+
+/// Each RoutePolicy whose unit has succeeded, by namespace and name.
+pub(crate) const POLICIES: Collection<(String, String), ParsedPolicy> = Collection::new("_route-policies");
+
+/// Whether each of those policies restricts access, by namespace and name.
+pub(crate) const RESTRICTS_ACCESS: Collection<(String, String), bool> = Collection::new("_route-policy-restricts");
 
 const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 /// The group, the kind and the watched resource of each kind of target.
@@ -58,10 +65,10 @@ pub(crate) struct PolicyInput {
     settings: Option<AnnotationSettings>,
 }
 
-/// A value of the collection `_route-policies`.
+/// A RoutePolicy with its references resolved.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-struct ParsedPolicy {
+pub(crate) struct ParsedPolicy {
     /// The values of the valid fields, by the keys of the annotations that they replace on an Ingress.
     annotations: OptionMap,
     options: Options,
@@ -100,8 +107,8 @@ pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<
         alternatives::report(translation, &parsed.options, Notation::Policy);
     }
     let restricts = parsed.is_closed || parsed.restricts();
-    translation.emit("_route-policy-restricts", json!([namespace, name]), restricts.into());
-    translation.emit("_route-policies", json!([namespace, name]), json!(parsed));
+    RESTRICTS_ACCESS.emit(translation, (namespace, name), &restricts);
+    POLICIES.emit(translation, (namespace, name), &parsed);
     Ok(())
 }
 
@@ -110,7 +117,7 @@ pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<
 impl ParsedPolicy {
     /// Returns the emitted value. A policy whose unit has failed closes its routes.
     fn find(translation: &mut Translation, namespace: &str, name: &str) -> Result<Self> {
-        let found: Option<Self> = translation.get(Query::first("_route-policies", json!([namespace, name])))?;
+        let found = POLICIES.first(translation, (namespace, name))?;
         let invalid = vec!["the policy cannot be read; see its Events".to_owned()];
         Ok(found.unwrap_or(Self { is_closed: true, invalid, ..Self::default() }))
     }

@@ -17,7 +17,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 pub(crate) use calls::Phase;
-pub(crate) use collection::Collection;
+pub(crate) use collection::{Collection, KeyPart};
 pub(crate) use finding::{Detail, FIX_ANNOTATION, Finding, Reason, annotation_field};
 pub(crate) use lookups::{Authority, Certificate, KeyPair, Query, Revocations};
 pub(crate) use objects::{Metadata, controller_key_name, to_text, without_nulls};

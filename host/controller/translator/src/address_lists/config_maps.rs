@@ -1,16 +1,18 @@
 //! The address lists in ConfigMaps. An option names one as `NAMESPACE/NAME[:KEY]`.
 
-use crate::translation::{Finding, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Finding, Query, Reason, Result, Translation};
 use route_model::{MAX_NETWORKS, text};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::{ingress::references::References, options::Options};
 
+/// The set of the lists that Ingresses have requested, by source.
+const REQUESTED: Collection<(String,), bool> = Collection::new("_address-list-sources");
+
+/// The result of loading each requested list, by source.
+const LOADED: Collection<(String,), LoadedList> = Collection::new("_address-lists");
+
 const DEFAULT_KEY: &str = "networks";
-/// The collection of the lists that Ingresses have requested. `LOADED` has the results.
-const REQUESTED: &str = "_address-list-sources";
-const LOADED: &str = "_address-lists";
 
 /// The unit that reads a ConfigMap and declares its pages.
 #[derive(Clone, Copy)]
@@ -35,14 +37,14 @@ struct ListProblem {
 /// Makes a later unit load the lists that the options name.
 pub(crate) fn request(translation: &mut Translation, options: &Options) {
     for source in options.allow_list_config_map.iter().chain(&options.deny_list_config_map) {
-        translation.emit(REQUESTED, json!([source]), true.into());
+        REQUESTED.insert(translation, (source,));
     }
 }
 
 /// Loads a requested list, and emits the result.
 pub(crate) fn share(translation: &mut Translation, [source]: [String; 1]) -> Result<()> {
     let loaded = load(translation, &source)?;
-    translation.emit_typed(LOADED, [source], loaded);
+    LOADED.emit(translation, (source,), &loaded);
     Ok(())
 }
 
@@ -88,7 +90,7 @@ fn split(source: &str) -> (&str, &str) {
 }
 
 fn find_shared(translation: &mut Translation, source: &str) -> Result<LoadedList> {
-    let loaded: Option<LoadedList> = translation.get(Query::first(LOADED, json!([source])))?;
+    let loaded = LOADED.first(translation, (source,))?;
     Ok(loaded.unwrap_or_else(|| {
         let message = format!("ConfigMap {} cannot be read", split(source).0);
         Err(ListProblem::new(Reason::UnresolvedReference, message, "see the findings of the configuration"))

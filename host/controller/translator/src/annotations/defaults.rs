@@ -1,10 +1,9 @@
 //! The setting `default_annotations`.
 
-use crate::translation::{Query, Result, Stop, Translation};
+use crate::translation::{Collection, Result, Stop, Translation};
 use route_model::{AddressAction, Policy};
 use route_options::OptionGroup;
-use serde::Deserialize;
-use serde_json::json;
+use serde::{Deserialize, Serialize};
 
 use super::{AnnotationInput, AnnotationSettings, Origin, Table};
 use crate::{
@@ -16,6 +15,23 @@ use crate::{
     ingress::{access, references::References},
     options::{OptionMap, Options, Role, option_role},
 };
+
+/// The options of the setting `default_annotations`, under the empty key.
+pub(crate) const DEFAULT_OPTIONS: Collection<(), Options> = Collection::new("annotation-defaults");
+
+/// The default access control of routes, by whether the default authentication applies: `true` or `false`.
+pub(crate) const DEFAULT_ACCESS: Collection<(String,), DefaultAccess> = Collection::new("default-access");
+
+/// The access control that the defaults give the routes of Gateways.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct DefaultAccess {
+    pub(crate) closed: bool,
+    /// Whether the URL of the authentication server has `$host`.
+    pub(crate) needs_host: bool,
+    pub(crate) has_checks: bool,
+    pub(crate) policy: Policy,
+}
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -50,7 +66,7 @@ pub(crate) fn read(translation: &mut Translation, defaults: DefaultAnnotationsIn
         let hint = "fix or remove it; `haptic docs annotations#nginx-snippets` lists what is translated";
         return Err(Stop::invalid(problem, hint));
     }
-    translation.emit_typed("annotation-defaults", json!([]), parsed.summary.own);
+    DEFAULT_OPTIONS.emit(translation, (), &parsed.summary.own);
     Ok(())
 }
 
@@ -59,7 +75,7 @@ pub(crate) fn access(
     translation: &mut Translation,
     AccessInput { namespace, default_auth }: AccessInput,
 ) -> Result<()> {
-    let mut given: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
+    let mut given: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
     let has_client_ca = given.client_ca().is_some();
     let has_checks = !CheckFamily::from_options(&given).is_empty();
     given.retain(|name| {
@@ -80,7 +96,7 @@ pub(crate) fn access(
     };
     let needs_host = resolved.auth.is_some_and(|auth| auth.name.as_deref() == Some("$host"));
     let closed = resolved.is_closed || has_client_ca || !has_lists;
-    let access = json!({ "closed": closed, "needs_host": needs_host, "has_checks": has_checks, "policy": policy });
-    translation.emit("default-access", json!([default_auth.to_string()]), access);
+    let access = DefaultAccess { closed, needs_host, has_checks, policy };
+    DEFAULT_ACCESS.emit(translation, (default_auth.to_string(),), &access);
     Ok(())
 }

@@ -1,10 +1,11 @@
 //! The server keywords for the protocol of a backend. Lookups declare its CAs and client certificates.
 
-use crate::translation::{Detail, Finding, Query, Reason, Result, Translation, to_text};
+use crate::translation::{Detail, Finding, Query, Reason, Result, Translation};
 use serde_json::{Value, json};
 
 use super::{Backend, BackendInput, BackendKind, GatewayUse, Outage, ServicePort, into_map};
 use crate::{
+    gateway::policies::BackendTlsPolicy,
     ingress::{
         backend::{self, ProtocolInput, SecretFile},
         trust::{self, SYSTEM_CA},
@@ -111,10 +112,9 @@ impl Connection<'_> {
 
     /// Returns the keywords for a Service that an option names. Its BackendTLSPolicy wins over the other options.
     fn shared_keywords(&self, translation: &mut Translation, app_protocol: Option<String>) -> Result<Keywords> {
-        let policy = self.tls_policy(translation)?;
-        if policy.is_null() {
+        let Some(policy) = self.tls_policy(translation)? else {
             return Ok(self.policy_keywords(translation, self.backend.policy.clone(), app_protocol));
-        }
+        };
         if let Some(outage) = self.policy_outage(&policy) {
             let hint = format!("fix the policy; until then {} gets no requests", self.backend.label());
             translation.warn(&Finding::warning(Reason::UnresolvedReference, &outage.1, &hint));
@@ -131,8 +131,8 @@ impl Connection<'_> {
     fn gateway_keywords(&self, translation: &mut Translation, gateway: &GatewayUse) -> Result<Keywords> {
         let Backend { policy: given, kind, .. } = self.backend;
         let has_policy = gateway.has_tls_policies && gateway.protocol != "tcp";
-        let policy = if has_policy { self.tls_policy(translation)? } else { Value::Null };
-        if let Some(outage) = self.policy_outage(&policy) {
+        let policy = if has_policy { self.tls_policy(translation)? } else { None };
+        if let Some(outage) = policy.as_ref().and_then(|policy| self.policy_outage(policy)) {
             return Ok(Err(outage));
         }
         let named = given.get("protocol").and_then(Value::as_str);
@@ -140,7 +140,7 @@ impl Connection<'_> {
         let chosen = named.or(self.port.app_protocol.as_deref()).filter(|_| is_http).unwrap_or_default().to_lowercase();
         let is_h2c = CLEARTEXT_HTTP2.contains(&&*chosen);
         let is_http2 = gateway.protocol == "grpc" || is_h2c || ["h2", "grpc", "grpcs"].contains(&&*chosen);
-        let has_tls = !policy.is_null() || ["https", "wss", "kubernetes.io/wss", "h2", "grpcs"].contains(&&*chosen);
+        let has_tls = policy.is_some() || ["https", "wss", "kubernetes.io/wss", "h2", "grpcs"].contains(&&*chosen);
         let protocol = match (has_tls, is_http2) {
             (true, true) => "h2",
             (true, false) => "https",
@@ -149,15 +149,15 @@ impl Connection<'_> {
         };
         // A BackendTLSPolicy wins over the CA and the name of a RoutePolicy.
         let mut own = given.clone();
-        own.retain(|field, _| policy.is_null() || field.starts_with("client"));
+        own.retain(|field, _| policy.is_none() || field.starts_with("client"));
         own.insert("protocol".to_owned(), protocol.into());
         let mut keywords = match self.policy_keywords(translation, own, None) {
             Ok(keywords) => keywords,
             outage => return Ok(outage),
         };
         keywords.retain(|keyword, _| is_http || keyword != "alpn");
-        if !policy.is_null() {
-            keywords.extend(self.verification(translation, &policy));
+        if let Some(policy) = &policy {
+            keywords.extend(self.verification(translation, policy));
         }
         if has_tls && !gateway.client.is_empty() && !keywords.contains_key("crt") {
             // The Gateway has checked its use of the Secret.
@@ -171,30 +171,26 @@ impl Connection<'_> {
         Ok(Ok(keywords))
     }
 
-    /// Returns the BackendTLSPolicy of the port or of its Service, or null.
-    fn tls_policy(&self, translation: &mut Translation) -> Result<Value> {
-        let query =
-            |port| Query::first("gateway-policies", json!([self.backend.namespace, self.backend.service, port]));
-        let policies = [self.port.name.as_str().unwrap_or_default(), ""].map(|port| translation.value(query(port)));
-        Ok(policies.into_iter().find(|policy| !policy.is_null()).unwrap_or_default())
+    fn tls_policy(&self, translation: &mut Translation) -> Result<Option<BackendTlsPolicy>> {
+        let port = self.port.name.as_str().unwrap_or_default();
+        BackendTlsPolicy::for_port(translation, &self.backend.namespace, &self.backend.service, port)
     }
 
-    fn policy_outage(&self, policy: &Value) -> Option<Outage> {
-        let problem = policy["problem"][1].as_str()?;
-        let name = format!("{}/{}", self.backend.namespace, to_text(&policy["name"]));
-        Some(Outage("InvalidBackendTLSPolicy", format!("BackendTLSPolicy {name} is invalid: {problem}")))
+    fn policy_outage(&self, policy: &BackendTlsPolicy) -> Option<Outage> {
+        let problem = policy.backend_problem(&self.backend.namespace)?;
+        Some(Outage("InvalidBackendTLSPolicy", problem.1))
     }
 
-    fn verification(&self, translation: &mut Translation, policy: &Value) -> OptionMap {
-        let file = format!("gateway_{}_{}_ca.pem", self.backend.namespace, to_text(&policy["name"]));
-        let authorities = if policy["uses_system_authorities"] == true {
+    fn verification(&self, translation: &mut Translation, policy: &BackendTlsPolicy) -> OptionMap {
+        let file = format!("gateway_{}_{}_ca.pem", self.backend.namespace, policy.name);
+        let authorities = if policy.uses_system_authorities {
             SYSTEM_CA.into()
         } else {
-            translation.value(Query::new("ca-bundle", &file, policy["authorities"].clone()))
+            translation.value(Query::new("ca-bundle", &file, json!(policy.authorities)))
         };
-        let name = to_text(&policy["hostname"]);
+        let name = &policy.hostname;
         into_map(json!({
-            "sni": format!("str({name})"), "check_sni": self.has_health_check.then_some(&name),
+            "sni": format!("str({name})"), "check_sni": self.has_health_check.then_some(name),
             "verify": "required", "verifyhost": name, "ca_file": authorities,
         }))
     }

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::translation::{
-    Finding, Metadata, Query, Reason, Result, Translation,
+    Collection, Finding, Metadata, Reason, Result, Translation,
     callbacks::{self, Callback, match_length},
     distinct,
 };
 use route_model::{Filters, Match, OuterPolicy, Target};
-use serde_json::json;
 
 use super::{CheckFamily, CheckOwner, DeclaredCheck};
 use crate::{
@@ -18,8 +17,8 @@ use crate::{
     policies::{self, filters::ReservedHeaders, outer},
 };
 
-/// The collection of the OIDC redirect paths that an Ingress's own paths match, by its namespace and name.
-const CALLBACKS: &str = "_ingress-callbacks";
+/// The OIDC redirect paths that an Ingress's own paths match, by its namespace and name.
+const CALLBACKS: Collection<(String, String), Callback> = Collection::new("_ingress-callbacks");
 
 #[derive(Default)]
 pub(crate) struct IngressChecks {
@@ -30,8 +29,8 @@ pub(crate) struct IngressChecks {
 }
 
 /// Reports the OIDC redirect paths of an Ingress that are routed to another Ingress.
-pub(crate) fn report_taken_callbacks(translation: &mut Translation, ingress: [String; 2]) -> Result<()> {
-    let callbacks: Vec<Callback> = translation.get(Query::collected(CALLBACKS, json!(ingress)))?;
+pub(crate) fn report_taken_callbacks(translation: &mut Translation, ingress: (String, String)) -> Result<()> {
+    let callbacks = CALLBACKS.all(translation, ingress)?;
     callbacks.iter().try_for_each(|callback| callback.report_if_taken(translation))
 }
 
@@ -135,7 +134,7 @@ impl IngressChecks {
                 let callback =
                     Callback { login: login.clone(), listener: None, host: host.to_owned(), path: path.clone() };
                 callback.cover(translation, length);
-                translation.emit(CALLBACKS, json!([ingress.namespace, ingress.name]), json!(callback));
+                CALLBACKS.emit(translation, (&ingress.namespace, &ingress.name), &callback);
             }
         }
     }

@@ -1,19 +1,41 @@
 //! Accepts Gateways and ListenerSets, and claims their ports and host names.
 
-use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::gateway::{
     certificates::check_key_pair,
+    class::CLASSES,
     conditions::{Problem, report_failure},
     objects::{GatewayInput, GatewaySpec, Listener, ProtocolFamily, Reference, read},
     permissions::{Referrer, admits},
+    ports::{PORT_REQUESTS, PortRequest, SET_PORT_REQUESTS, SetPortRequest},
     tenants,
 };
 
-/// A value of the collection `gateways`.
+/// Each Gateway, by `NAMESPACE/NAME`.
+const GATEWAYS: Collection<(String,), Gateway> = Collection::new("gateways");
+
+/// Each ListenerSet whose Gateway is known, by namespace and name.
+const LISTENER_SETS: Collection<(String, String), ListenerSet> = Collection::new("gateway-sets");
+
+/// The objects that claim a host name, by Gateway, port, protocol family, host name and rank.
+pub(super) const HOST_CLAIMS: Collection<(String, u64, ProtocolFamily, String, u64), ListenerOwner> =
+    Collection::new("gateway-host-claims");
+
+/// The set of the names that are wider than that of a TLS listener, by Gateway, port and name.
+pub(super) const WIDER_NAMES: Collection<(String, u64, String), bool> = Collection::new("_gateway-wider-listeners");
+
+/// The claims to a port, by Gateway, port and rank.
+pub(super) const PORT_CLAIMS: Collection<(String, u64, u64), PortClaim> = Collection::new("gateway-port-claims");
+
+/// The protocol family that an object requests for a port.
+#[derive(Serialize, Deserialize)]
+pub(super) struct PortClaim(pub(super) ProtocolFamily, pub(super) ListenerOwner);
+
+/// The settings of a Gateway that its listeners and ListenerSets depend on.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Gateway {
@@ -30,7 +52,7 @@ pub(crate) struct Gateway {
 
 pub(crate) const MINIMUM_TLS_VERSION: &str = "haptic.rs/minimum-tls-version";
 
-/// A value of the collection `gateway-sets`.
+/// The result of attaching a ListenerSet to its Gateway.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ListenerSet {
     pub(crate) gateway: String,
@@ -65,7 +87,7 @@ pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInp
     if !spec.infrastructure.parameters_ref.is_empty() {
         let message = "haptic has no Gateway parameters; remove spec.infrastructure.parametersRef";
         gateway.problem = Some(Problem::new(Reason::InvalidParameters, message));
-    } else if translation.value(Query::first("gateway-classes", json!([class]))) != true {
+    } else if CLASSES.find(translation, (class,)) != Some(true) {
         let message = format!("GatewayClass {class} is not accepted; see its status");
         gateway.problem = Some(Problem(Reason::InvalidParameters, message));
     }
@@ -90,7 +112,7 @@ pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInp
             gateway.client = format!("{}/{}", client.namespace_or(&metadata.namespace), client.name);
         }
     }
-    translation.emit("gateways", json!([metadata.id()]), json!(gateway));
+    GATEWAYS.emit(translation, (metadata.id(),), &gateway);
     Ok(())
 }
 
@@ -120,11 +142,8 @@ pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) 
         claim_hosts(translation, &id, &owner, listeners.map(|(_, listener)| listener));
         None
     };
-    translation.emit(
-        "gateway-sets",
-        json!([metadata.namespace, metadata.name]),
-        json!(ListenerSet { gateway: id, problem, host_conflicts }),
-    );
+    let set = ListenerSet { gateway: id, problem, host_conflicts };
+    LISTENER_SETS.emit(translation, (&metadata.namespace, &metadata.name), &set);
     Ok(())
 }
 
@@ -141,10 +160,10 @@ fn claim_hosts<'a>(
 ) {
     for listener in all {
         let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
-        translation.emit("gateway-host-claims", json!([id, port, family, listener.hostname, owner.0]), json!(owner));
+        HOST_CLAIMS.emit(translation, (id, port, family, &listener.hostname, owner.0), owner);
         if family == ProtocolFamily::Tls {
             for wider in wider_hosts(&listener.hostname) {
-                translation.emit("_gateway-wider-listeners", json!([id, port, wider]), true.into());
+                WIDER_NAMES.insert(translation, (id, port, wider));
             }
         }
     }
@@ -160,7 +179,7 @@ pub(crate) fn usable_addresses(requested: &[String]) -> &[String] {
 
 impl Gateway {
     pub(crate) fn find(translation: &mut Translation, id: &str) -> Result<Option<Self>> {
-        translation.get(Query::first("gateways", json!([id])))
+        GATEWAYS.first(translation, (id,))
     }
 
     fn read_addresses(&mut self, spec: &GatewaySpec) {
@@ -194,13 +213,14 @@ impl Gateway {
         let rank = owner.0;
         for (index, listener) in spec.listeners.iter().enumerate() {
             let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
-            translation.emit("gateway-port-claims", json!([id, port, rank]), json!([family, owner]));
-            let request = json!([id, port, usable_addresses(&self.addresses)]);
+            PORT_CLAIMS.emit(translation, (id, port, rank), &PortClaim(family, owner.clone()));
+
+            let request = PortRequest(id.to_owned(), port, usable_addresses(&self.addresses).to_vec());
             if owner.is_set() {
-                let age = json!([created, owner.1, owner.2, index]);
-                translation.emit("_gateway-set-port-requests", json!([id, port]), json!([age, request]));
+                let age = (created.to_owned(), owner.1.clone(), owner.2.clone(), index);
+                SET_PORT_REQUESTS.emit(translation, (id, port), &SetPortRequest(age, request));
             } else {
-                translation.emit("gateway-port-requests", json!([rank]), request);
+                PORT_REQUESTS.emit(translation, (rank,), &request);
             }
         }
     }
@@ -210,7 +230,7 @@ impl Gateway {
 
 impl ListenerSet {
     pub(crate) fn find(translation: &mut Translation, metadata: &Metadata) -> Result<Option<Self>> {
-        translation.get(Query::first("gateway-sets", json!([metadata.namespace, metadata.name])))
+        LISTENER_SETS.first(translation, (&metadata.namespace, &metadata.name))
     }
 }
 
@@ -234,7 +254,7 @@ impl ListenerOwner {
     }
 
     /// Returns the object's key in the collections of listeners.
-    pub(crate) fn key(&self) -> Value {
-        json!([self.kind(), self.1, self.2])
+    pub(crate) fn key(&self) -> (&str, &str, &str) {
+        (self.kind(), &self.1, &self.2)
     }
 }

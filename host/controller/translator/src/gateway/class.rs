@@ -2,13 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Phase, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Phase, Query, Reason, Result, Translation};
 use serde_json::{Map, Value, json};
 
 use crate::gateway::{
     conditions::{ACCEPTED, Conditions, Problem},
     objects::{GROUP, GatewayInput, read},
 };
+
+/// Whether each GatewayClass of this controller is accepted, by name.
+pub(super) const CLASSES: Collection<(String,), bool> = Collection::new("gateway-classes");
 
 /// The supported features, which the API requires in sorted order. Only version 1.6 has `HTTPRouteRetry` and
 /// `HTTPRouteRetryBackendTimeout`.
@@ -41,7 +44,7 @@ pub(crate) fn accept(translation: &mut Translation, input: GatewayInput) -> Resu
     check_versions(translation, &mut conditions);
     let features: Vec<_> = FEATURES.split(' ').map(|name| json!({ "name": name })).collect();
     translation.status(Phase::Rendered, json!({ "conditions": conditions, "supportedFeatures": features }));
-    translation.emit("gateway-classes", json!([input.metadata()?.name]), problem.is_none().into());
+    CLASSES.emit(translation, (input.metadata()?.name,), &problem.is_none());
     Ok(())
 }
 

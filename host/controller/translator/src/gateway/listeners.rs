@@ -5,24 +5,47 @@ mod certificates;
 mod tests;
 mod validation;
 
-use crate::translation::{Query, Reason, Result, Translation};
+use crate::translation::{Collection, Reason, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 pub(crate) use self::certificates::{KeyPair, MAX_EXCLUSIONS, closest_certificates};
 use crate::gateway::{
-    claims::{Gateway, ListenerOwner, ListenerSet},
+    claims::{Gateway, HOST_CLAIMS, ListenerOwner, ListenerSet},
     conditions::{Problem, report_failure},
     objects::{
         GatewayInput, GatewaySettings, GatewaySpec, Listener, ListenerMode, ProtocolFamily, Reference, or_default,
     },
     permissions::{covers, is_name},
-    ports::GatewayPort,
+    ports::{GatewayPort, PORTS},
     tenants,
 };
 
-/// A value of the collection `gateway-listeners`: what routes can attach to.
+/// The listeners that routes can attach to, by the kind, namespace and name of their object.
+pub(crate) const PARENTS: Collection<(String, String, String), RouteParent> = Collection::new("gateway-listeners");
+
+/// The results of validating the listeners of an object, by its kind, namespace and name.
+pub(super) const REPORTS: Collection<(String, String, String), Vec<ListenerReport>> =
+    Collection::new("gateway-listener-reports");
+
+/// One entry for each ListenerSet with a valid listener, by Gateway.
+pub(super) const ATTACHED_SETS: Collection<(String,), bool> = Collection::new("gateway-attached-sets");
+
+/// The set of the ports with a QUIC socket, by Gateway and port.
+pub(super) const HTTP3_PORTS: Collection<(String, u64), bool> = Collection::new("_gateway-http3-ports");
+
+/// The listeners that need a socket, by Gateway, port and mode.
+pub(super) const SOCKETS: Collection<(String, u64, ListenerMode), SocketUser> = Collection::new("gateway-sockets");
+
+/// The set of the listener modes in use, with `mtls` and `stream-mtls` for the validation of clients.
+const MODES: Collection<(String,), bool> = Collection::new("gateway-modes");
+
+/// The rank, namespace and name of a listener's object, and the listener's name.
+#[derive(Serialize)]
+pub(super) struct SocketUser(u8, String, String, String);
+
+/// A Gateway or a ListenerSet, as routes attach to it.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct RouteParent {
     pub(crate) gateway: String,
@@ -51,7 +74,7 @@ pub(crate) struct ParentListener {
     pub(crate) is_unused: bool,
 }
 
-/// The result of validating one listener, from which its status is built. Stored in `gateway-listener-reports`.
+/// The result of validating one listener, from which its status is built.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ListenerReport {
@@ -63,7 +86,7 @@ pub(crate) struct ListenerReport {
     pub(crate) rejected: Option<Problem>,
     pub(crate) unresolved: Option<Problem>,
     pub(crate) overlap: Option<Problem>,
-    /// The key of its socket in the collection `gateway-sockets`.
+    /// The key of its socket in [`SOCKETS`].
     pub(crate) socket: Option<(String, Value, ListenerMode)>,
     /// Whether HAProxy lacks that socket.
     #[serde(skip)]
@@ -162,9 +185,7 @@ impl ObjectListeners<'_> {
         let mut checked = Vec::new();
         for (index, listener) in self.all.iter().enumerate() {
             let port: Option<GatewayPort> = match listener.family() {
-                Some(_) if listener.port.is_i64() => {
-                    translation.get(Query::first("gateway-ports", json!([self.id, listener.port])))?
-                }
+                Some(_) if listener.port.is_i64() => PORTS.first(translation, (self.id, &listener.port))?,
                 _ => None,
             };
             let mut report = ListenerReport {
@@ -190,7 +211,7 @@ impl ObjectListeners<'_> {
                     report.socket = Some((self.id.to_owned(), listener.port.clone(), listener.mode()));
                 }
                 if port.http3 && listener.mode() == ListenerMode::Https {
-                    translation.emit("_gateway-http3-ports", json!([self.id, listener.port]), true.into());
+                    HTTP3_PORTS.insert(translation, (self.id, &listener.port));
                 }
             }
             let shared_mode = listener.port.as_u64().and_then(|port| self.settings.sharing.port_mode(self.id, port));
@@ -212,10 +233,10 @@ impl ObjectListeners<'_> {
         }
         let parent =
             RouteParent { gateway: self.id.to_owned(), client: self.gateway.client.clone(), listeners: sections };
-        translation.emit("gateway-listeners", self.owner.key(), json!(parent));
-        translation.emit("gateway-listener-reports", self.owner.key(), json!(reports));
+        PARENTS.emit(translation, self.owner.key(), &parent);
+        REPORTS.emit(translation, self.owner.key(), &reports);
         if self.owner.is_set() && reports.iter().any(|report| report.valid) {
-            translation.emit("gateway-attached-sets", json!([self.id]), true.into());
+            ATTACHED_SETS.insert(translation, (self.id,));
         }
         Ok(entries)
     }
@@ -229,18 +250,12 @@ impl ObjectListeners<'_> {
     fn request_socket(&self, translation: &mut Translation, listener: &Listener, port: &GatewayPort) {
         let ListenerOwner(rank, namespace, name) = &self.owner;
         let mode = listener.mode();
-        translation.emit(
-            "gateway-sockets",
-            json!([self.id, listener.port, mode]),
-            json!([rank, namespace, name, listener.name]),
-        );
-        translation.emit("gateway-modes", json!([mode]), true.into());
+        let user = SocketUser(*rank, namespace.clone(), name.clone(), listener.name.clone());
+        SOCKETS.emit(translation, (self.id, &listener.port, mode), &user);
+
+        MODES.insert(translation, (mode.name(),));
         if mode.terminates_tls() && port.client_validation.is_some() {
-            translation.emit(
-                "gateway-modes",
-                json!([if mode == ListenerMode::Https { "mtls" } else { "stream-mtls" }]),
-                true.into(),
-            );
+            MODES.insert(translation, (if mode == ListenerMode::Https { "mtls" } else { "stream-mtls" },));
         }
     }
 
@@ -251,7 +266,8 @@ impl ObjectListeners<'_> {
         listener: &Listener,
         host: &str,
     ) -> Result<Option<ListenerOwner>> {
-        translation.get(Query::first("gateway-host-claims", json!([self.id, listener.port, listener.family(), host])))
+        let Some(family) = listener.family() else { return Ok(None) };
+        HOST_CLAIMS.first(translation, (self.id, &listener.port, family, host))
     }
 }
 

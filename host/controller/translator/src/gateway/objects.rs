@@ -1,6 +1,6 @@
 //! The input of every filter, and the fields of Gateways and ListenerSets.
 
-use crate::translation::{Metadata, Result, parse, without_nulls};
+use crate::translation::{KeyPart, Metadata, Result, parse, without_nulls};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 
@@ -205,7 +205,13 @@ impl Reference {
     }
 }
 
+// === impl ProtocolFamily ===
+
+impl KeyPart<Self> for ProtocolFamily {}
+
 // === impl ListenerMode ===
+
+impl KeyPart<Self> for ListenerMode {}
 
 impl ListenerMode {
     pub(crate) fn name(self) -> &'static str {

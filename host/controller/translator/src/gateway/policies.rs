@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Finding, Phase, Query, Reason, Result, Stop, Translation, to_text};
+use crate::translation::{Collection, Finding, Phase, Query, Reason, Result, Stop, Translation, to_text};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -14,16 +14,23 @@ use crate::gateway::{
     permissions::Referrer,
 };
 
+/// The BackendTLSPolicies, by namespace, Service and port name, which is empty for all ports.
+pub(super) const TLS_POLICIES: Collection<(String, String, String), BackendTlsPolicy> =
+    Collection::new("gateway-policies");
+
+/// The set of the Gateways with a route to a Service that has a policy, by namespace, Service and Gateway.
+pub(super) const TLS_POLICY_USERS: Collection<(String, String, String), bool> = Collection::new("gateway-policy-users");
+
 const MAX_ANCESTORS: usize = 16;
 
-/// A value of the collection `gateway-policies`.
+/// A validated BackendTLSPolicy.
 #[derive(Serialize, Deserialize)]
-struct BackendTlsPolicy {
-    name: String,
+pub(crate) struct BackendTlsPolicy {
+    pub(crate) name: String,
     /// The name that is sent as SNI and verified.
-    hostname: String,
-    authorities: Vec<CaSource>,
-    uses_system_authorities: bool,
+    pub(crate) hostname: String,
+    pub(crate) authorities: Vec<CaSource>,
+    pub(crate) uses_system_authorities: bool,
     /// How the use of `subjectAltNames` differs from the specification.
     limitation: Option<String>,
     problem: Option<Problem>,
@@ -78,7 +85,7 @@ pub(crate) fn publish_policy(translation: &mut Translation, input: GatewayInput)
         unresolved: authorities.problem,
     };
     for (service, section) in targets(&input) {
-        translation.emit("gateway-policies", json!([metadata.namespace, service, section]), json!(policy));
+        TLS_POLICIES.emit(translation, (&metadata.namespace, service, section), &policy);
     }
     Ok(())
 }
@@ -91,12 +98,10 @@ pub(crate) fn write_policy_status(translation: &mut Translation, input: GatewayI
     let mut problem = None;
     let mut own = None;
     for (service, section) in targets(&input) {
-        let policies: Vec<BackendTlsPolicy> =
-            translation.get(Query::collected("gateway-policies", json!([namespace, service, section])))?;
+        let policies = TLS_POLICIES.all(translation, (namespace, service, section))?;
         let ports = translation.value(Query::object("services", &[namespace, service]).field(&["spec", "ports"]));
-        let users: Vec<[String; 3]> =
-            translation.get(Query::keys("gateway-policy-users", json!([namespace, service])))?;
-        gateways.extend(users.into_iter().map(|[.., gateway]| gateway));
+        let users = TLS_POLICY_USERS.keys(translation, (namespace, service))?;
+        gateways.extend(users.into_iter().map(|(.., gateway)| gateway));
         let older = policies.first().map(|policy| policy.name.clone()).filter(|name| *name != metadata.name);
         own = policies.into_iter().find(|policy| policy.name == metadata.name);
         if let Some(older) = older.filter(|_| own.is_some()) {
@@ -166,6 +171,30 @@ fn targets(input: &GatewayInput) -> impl Iterator<Item = (&str, &str)> {
 
 fn is_set(field: &Value) -> bool {
     ![Value::Null, json!(""), json!([]), json!({})].contains(field)
+}
+
+// === impl BackendTlsPolicy ===
+
+impl BackendTlsPolicy {
+    /// Returns the policy of a port, or else that of its Service.
+    pub(crate) fn for_port(
+        translation: &mut Translation,
+        namespace: &str,
+        service: &str,
+        port: &str,
+    ) -> Result<Option<Self>> {
+        if let Some(policy) = TLS_POLICIES.first(translation, (namespace, service, port))? {
+            return Ok(Some(policy));
+        }
+
+        TLS_POLICIES.first(translation, (namespace, service, ""))
+    }
+
+    /// Returns why the policy is invalid. The backends of such a policy have no servers.
+    pub(crate) fn backend_problem(&self, namespace: &str) -> Option<Problem> {
+        let Problem(reason, message) = self.problem.as_ref()?;
+        Some(Problem(*reason, format!("BackendTLSPolicy {namespace}/{} is invalid: {message}", self.name)))
+    }
 }
 
 #[cfg(test)]

@@ -2,25 +2,38 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::translation::{Query, Reason, Result, Translation, parse};
+use crate::translation::{Collection, Query, Reason, Result, Translation, parse};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::gateway::{
     certificates::{CaSource, check_ca_references},
-    claims::{Gateway, ListenerOwner},
+    claims::{Gateway, ListenerOwner, PORT_CLAIMS, PortClaim},
     conditions::Problem,
     objects::{GatewayInput, GatewaySettings, ListenerMode, ProtocolFamily, Reference, items, read},
     permissions::Referrer,
     services,
 };
 
+/// The port requests of Gateways, by rank.
+pub(super) const PORT_REQUESTS: Collection<(u64,), PortRequest> = Collection::new("gateway-port-requests");
+
+/// The port requests of ListenerSets, by Gateway and port.
+pub(super) const SET_PORT_REQUESTS: Collection<(String, u64), SetPortRequest> =
+    Collection::new("_gateway-set-port-requests");
+
+/// The binding of each requested port, by Gateway and port.
+const BINDINGS: Collection<(String, u64), PortBinding> = Collection::new("gateway-bindings");
+
+/// The results of [`configure_port`], which the snippet `gateway-port` emits, by Gateway and port.
+pub(super) const PORTS: Collection<(String, u64), GatewayPort> = Collection::new("gateway-ports");
+
 /// The limit that keeps the ListenerSets of one Gateway from taking all pod ports.
 const MAX_PORTS: usize = 64;
 const INSECURE_FALLBACK: &str = "AllowInsecureFallback";
 
-/// A value of the collection `gateway-bindings`.
+/// The address and the port on which HAProxy binds a port of a Gateway.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct PortBinding {
@@ -34,7 +47,7 @@ pub(crate) struct PortBinding {
     pub(crate) problem: Option<Problem>,
 }
 
-/// A value of the collection `gateway-ports`.
+/// The settings that all listeners of a port share.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct GatewayPort {
     port: u64,
@@ -62,8 +75,12 @@ pub(crate) struct GatewayPort {
 }
 
 /// A Gateway, one of its ports and its addresses.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-struct PortRequest(String, u64, Vec<String>);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct PortRequest(pub(super) String, pub(super) u64, pub(super) Vec<String>);
+
+/// The request of a ListenerSet. The oldest sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct SetPortRequest(pub(super) ListenerAge, pub(super) PortRequest);
 
 /// The creation time, namespace and name of a ListenerSet, and the position of its listener.
 type ListenerAge = (String, String, String, usize);
@@ -152,8 +169,8 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput) -> Re
 pub(crate) fn configure_port(translation: &mut Translation, input: GatewayInput) -> Result<Option<GatewayPort>> {
     let (id, number): (String, u64) = parse(&input.item)?;
     let gateway = Gateway::find(translation, &id)?.unwrap_or_default();
-    let binding: Option<PortBinding> = translation.get(Query::first("gateway-bindings", input.item.clone()))?;
-    let Some((family, owner)) = translation.get(Query::first("gateway-port-claims", input.item.clone()))? else {
+    let binding = BINDINGS.first(translation, (&id, number))?;
+    let Some(PortClaim(family, owner)) = PORT_CLAIMS.first(translation, (&id, number))? else {
         return Ok(None);
     };
     let message = "no pod port is assigned; a Gateway and its ListenerSets can use up to 64 ports";
@@ -210,14 +227,14 @@ pub(crate) fn has_insecure_fallback(gateway: &Gateway) -> bool {
 /// Returns the distinct port requests: those of Gateways before those of ListenerSets, and the oldest first. A request
 /// for a port of the Ingresses is not returned, because this function emits its binding directly.
 fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<PortRequest>> {
-    let mut requests: Vec<PortRequest> = translation.get(Query::collected("gateway-port-requests", json!([])))?;
+    let mut requests = PORT_REQUESTS.all(translation, ())?;
     // Only the oldest ListenerSet of each port is read, because a port can have thousands.
-    let mut set_requests: Vec<(ListenerAge, PortRequest)> = Vec::new();
-    for key in translation.get::<Vec<Value>>(Query::keys("_gateway-set-port-requests", json!([])))? {
-        set_requests.extend(translation.get::<Option<_>>(Query::first("_gateway-set-port-requests", key))?);
+    let mut set_requests = Vec::new();
+    for key in SET_PORT_REQUESTS.keys(translation, ())? {
+        set_requests.extend(SET_PORT_REQUESTS.first(translation, key)?);
     }
     set_requests.sort();
-    requests.extend(set_requests.into_iter().map(|(_, request)| request));
+    requests.extend(set_requests.into_iter().map(|SetPortRequest(_, request)| request));
     let mut seen = BTreeSet::new();
     let mut shared_ports = BTreeMap::new();
     requests.retain(|request| seen.insert(request.clone()));
@@ -237,12 +254,12 @@ fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result
 impl PortBinding {
     /// Returns the ports of a Gateway that HAProxy binds.
     pub(crate) fn usable(translation: &mut Translation, gateway: &str) -> Result<Vec<Self>> {
-        let all: Vec<Self> = translation.get(Query::collected("gateway-bindings", json!([gateway])))?;
+        let all = BINDINGS.all(translation, (gateway,))?;
         Ok(all.into_iter().filter(|binding| binding.problem.is_none()).collect())
     }
 
     fn emit(&self, translation: &mut Translation, gateway: &str) {
-        translation.emit("gateway-bindings", json!([gateway, self.port]), json!(self));
+        BINDINGS.emit(translation, (gateway, self.port), self);
     }
 }
 

@@ -15,7 +15,7 @@ mod size;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::translation::{
-    Finding, Metadata, Result, Stop, Translation, non_empty,
+    Collection, Finding, Metadata, Result, Stop, Translation, non_empty,
     policies::{Attached, attached, report_use},
 };
 use route_model::{CLOSED_BACKEND, Match, Operator, Subject, Target, Test};
@@ -31,6 +31,22 @@ use crate::gateway::{
     rule::{self, ListenerPort, RouteKind, TranslatedRule},
     sharing::moving::SharedRule,
 };
+
+/// One entry for each route that is attached to a listener, by the listener's ID.
+pub(super) const ATTACHED_ROUTES: Collection<(String,), bool> = Collection::new("gateway-attached-routes");
+
+/// The routes that use a backend, by the backend's name.
+const BACKEND_USERS: Collection<(String,), BackendUser<'static>> = Collection::new("_gateway-backend-users");
+
+/// A route whose status reports the outages of its backends.
+#[derive(Serialize)]
+struct BackendUser<'a> {
+    resource: String,
+    namespace: &'a str,
+    name: &'a str,
+    /// The entries of the accepted parents in the status, without conditions.
+    parents: Vec<&'a Value>,
+}
 
 /// The routes of one rule. The template calls `declare_route` for each combination of a match and an item of `places`,
 /// which names a listener and the route's hosts on it.
@@ -111,7 +127,7 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
         routes.extend(scope.rules(translation, &mut problems)?);
     }
     for attachment in attachments.iter().filter(|_| problems.is_served) {
-        translation.emit("gateway-attached-routes", json!([attachment.listener]), true.into());
+        ATTACHED_ROUTES.insert(translation, (&attachment.listener,));
     }
     let Metadata { namespace, name, .. } = &route.metadata;
     let sections = route.rule_names();
@@ -125,10 +141,10 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
     route.report_closed_hosts(translation, &attachments);
     let entries: Vec<_> =
         parents.iter().filter(|parent| parent.problem.is_none()).map(|parent| &parent.entry).collect();
+    let resource = format!("{}s", route.kind.to_ascii_lowercase());
+    let user = BackendUser { resource, namespace, name, parents: entries };
     for backend in used.backends {
-        let resource = format!("{}s", route.kind.to_ascii_lowercase());
-        let owner = json!({ "resource": resource, "namespace": namespace, "name": name, "parents": entries });
-        translation.emit("_gateway-backend-users", json!([backend]), owner);
+        BACKEND_USERS.emit(translation, (backend,), &user);
     }
     problems.report(translation, &parents);
     Ok(routes)

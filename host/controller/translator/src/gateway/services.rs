@@ -6,7 +6,7 @@ mod addresses;
 mod inherited;
 mod network;
 
-use crate::translation::{Finding, Phase, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Finding, Phase, Query, Reason, Result, Translation};
 use route_model::{regex, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -14,10 +14,15 @@ use serde_json::{Map, Value, json};
 pub(crate) use self::addresses::GatewayAddresses;
 use crate::gateway::{
     claims::{Gateway, usable_addresses},
+    class::CLASSES,
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem},
+    listeners::HTTP3_PORTS,
     objects::{GatewayInput, GatewaySettings, Infrastructure, items, read},
     ports::PortBinding,
 };
+
+/// The names of the existing Services, which the snippet `_gateway-existing-service` emits, by Gateway.
+const EXISTING_SERVICES: Collection<(String,), String> = Collection::new("_gateway-existing-services");
 
 const CLASS_LABEL: &str = "gateway.networking.k8s.io/gateway-class-name";
 const MAX_LABEL_BYTES: usize = 63;
@@ -43,7 +48,7 @@ struct Services {
 
 /// Returns the name of a Gateway's Service. An existing one keeps its name if the controller name changes.
 pub(crate) fn name(translation: &mut Translation, settings: &GatewaySettings, gateway: &str) -> Result<String> {
-    let existing: Option<String> = translation.get(Query::first("_gateway-existing-services", json!([gateway])))?;
+    let existing = EXISTING_SERVICES.first(translation, (gateway,))?;
     Ok(existing.unwrap_or_else(|| {
         let start: String = format!("gw-{}", regex!("[^a-z0-9]+").replace_all(gateway, "-")).chars().take(46).collect();
         format!("{}-{}", start.trim_matches('-'), text::digest(&format!("{} {gateway}", settings.controller), 16))
@@ -126,7 +131,7 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
 }
 
 fn ports(translation: &mut Translation, gateway: &str) -> Result<Vec<Value>> {
-    let quic: Vec<(String, u64)> = translation.get(Query::keys("_gateway-http3-ports", json!([gateway])))?;
+    let quic = HTTP3_PORTS.keys(translation, (gateway,))?;
     let mut ports = Vec::new();
     for PortBinding { port: number, bind_port, .. } in PortBinding::usable(translation, gateway)? {
         let has_quic = quic.iter().any(|(_, other)| *other == number);
@@ -161,7 +166,7 @@ pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result
     let name = name(translation, settings, &metadata.id())?;
     let has_class =
         !translation.value(Query::object("gatewayclasses", &[class]).field(&["metadata", "name"])).is_null();
-    let is_served = translation.get::<u64>(Query::count("gateway-classes", json!([class])))? > 0;
+    let is_served = CLASSES.count(translation, (class,))? > 0;
     let selector = Services::read(translation)?.selector;
     let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
     let alias = service.is_null().then(|| translation.value(Query::object("services", &[&metadata.namespace, &name])));

@@ -1,22 +1,29 @@
 //! The statuses of Gateways, ListenerSets and their listeners.
 
-use crate::translation::{Phase, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Phase, Reason, Result, Translation};
 use serde_json::{Value, json};
 
 use crate::gateway::{
     claims::{Gateway, ListenerOwner, ListenerSet},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem, RESOLVED_REFS},
-    listeners::ListenerReport,
+    listeners::{ATTACHED_SETS, ListenerReport, REPORTS, SOCKETS},
     objects::{GROUP, GatewayInput, ListenerMode},
     ports::has_insecure_fallback,
+    route::ATTACHED_ROUTES,
     services::GatewayAddresses,
 };
+
+/// Whether the templates emit [`BOUND_SOCKETS`], under the empty key.
+const TRACKS_BINDS: Collection<(), bool> = Collection::new("_gateway-tracks-binds");
+
+/// The set of the sockets that the snippet `_gateway-binds` has printed, by Gateway, port and mode or `sni`.
+const BOUND_SOCKETS: Collection<(String, u64, String), bool> = Collection::new("_gateway-bound-sockets");
 
 pub(crate) fn write_gateway_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let id = metadata.id();
     let reports = collect_reports(translation, &ListenerOwner::from_gateway(&metadata))?;
-    let sets: u64 = translation.get(Query::count("gateway-attached-sets", json!([id])))?;
+    let sets = ATTACHED_SETS.count(translation, (&id,))?;
     let (Some(gateway), Some(reports)) = (Gateway::find(translation, &id)?, reports) else { return Ok(()) };
     let serves = sets > 0 || reports.iter().any(|report| report.valid);
     let listeners = listener_statuses(translation, &reports, gateway.problem.as_ref())?;
@@ -64,19 +71,17 @@ pub(crate) fn write_set_status(translation: &mut Translation, input: GatewayInpu
 }
 
 fn collect_reports(translation: &mut Translation, owner: &ListenerOwner) -> Result<Option<Vec<ListenerReport>>> {
-    let mut reports: Option<Vec<ListenerReport>> =
-        translation.get(Query::first("gateway-listener-reports", owner.key()))?;
-    if translation.value(Query::first("_gateway-tracks-binds", json!([]))) == true {
+    let mut reports = REPORTS.first(translation, owner.key())?;
+    if TRACKS_BINDS.find(translation, ()) == Some(true) {
         for report in reports.iter_mut().flatten() {
             let Some((gateway, port, mode)) = &report.socket else { continue };
             // If the port has TLS listeners, the frontend that routes by SNI name binds it.
-            let modes: Vec<(Value, Value, ListenerMode)> =
-                translation.get(Query::keys("gateway-sockets", json!([gateway, port])))?;
+            let modes = SOCKETS.keys(translation, (gateway, port))?;
             let by_sni =
                 modes.iter().any(|(_, _, mode)| matches!(mode, ListenerMode::Passthrough | ListenerMode::Terminate));
             let needed = [(*mode != ListenerMode::Passthrough).then(|| mode.name()), by_sni.then_some("sni")];
-            let query = |name| Query::first("_gateway-bound-sockets", json!([gateway, port, name]));
-            report.is_unbound = needed.into_iter().flatten().any(|name| translation.value(query(name)).is_null());
+            report.is_unbound =
+                needed.into_iter().flatten().any(|name| !BOUND_SOCKETS.contains(translation, (gateway, port, name)));
         }
     }
     Ok(reports)
@@ -120,7 +125,7 @@ fn listener_statuses(
         }
         conditions.flag("OverlappingTLSConfig", overlap.as_ref());
         let kinds: Vec<_> = kinds.iter().map(|kind| json!({ "group": GROUP, "kind": kind })).collect();
-        let routes: u64 = translation.get(Query::count("gateway-attached-routes", json!([id])))?;
+        let routes = ATTACHED_ROUTES.count(translation, (id,))?;
         statuses
             .push(json!({ "name": name, "supportedKinds": kinds, "conditions": conditions, "attachedRoutes": routes }));
     }

@@ -8,14 +8,17 @@
 pub(crate) mod sets;
 pub(crate) mod wildcards;
 
-use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::gateway::{
-    listeners::{ParentListener, RouteParent},
-    objects::{GatewayInput, Reference, items, read},
-    permissions::{admits, with_wildcards},
+use crate::{
+    gateway::{
+        listeners::{PARENTS, ParentListener, RouteParent},
+        objects::{GatewayInput, Reference, items, read},
+        permissions::{admits, with_wildcards},
+    },
+    ingress::owners::OWNERS,
 };
 
 const NEXT_STEP: &str = "use another host; the setting untrusted_tenants gives each host to one namespace";
@@ -24,13 +27,14 @@ const NEWEST: &str = "~~";
 
 /// The collections of one of the two phases in which names are claimed: [`Self::EARLY`] and [`Self::FINAL`].
 pub(crate) struct ClaimPhase {
-    /// The values are each a [`RouteParent`].
-    parents: &'static str,
-    /// For a Gateway and a host name, each [`NamedListener`].
-    listeners: &'static str,
-    claims: &'static str,
-    /// The keys are a Gateway and a name, for the units that need each one once.
-    names: &'static str,
+    /// The listeners that routes can attach to, by the kind, namespace and name of their object.
+    parents: Collection<(String, String, String), RouteParent>,
+    /// The listeners with a host name, by Gateway and host name.
+    listeners: Collection<(String, String), NamedListener>,
+    /// The claims, by Gateway, name and rank.
+    claims: Collection<(String, String, u64), NamespaceClaim>,
+    /// The set of the claimed names, by Gateway and name, for the units that need each one once.
+    names: Collection<(String, String), bool>,
 }
 
 /// The claims and listeners of one Gateway in one phase.
@@ -49,6 +53,10 @@ struct NamespaceClaim {
     age: String,
     namespace: String,
 }
+
+/// A name, and the namespace that owns it.
+#[derive(Serialize, Deserialize)]
+struct OwnedName(String, String);
 
 /// A listener with a host name.
 #[derive(Serialize, Deserialize)]
@@ -124,7 +132,7 @@ pub(crate) fn competes_with_ingresses(
 fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bool) -> Result<Option<String>> {
     let mut owner = None;
     if is_shared && !name.is_empty() {
-        owner = translation.get(Query::first("ingress-host-owners", json!([name])))?;
+        owner = OWNERS.first(translation, (name,))?;
     }
     Ok(owner.or(ClaimPhase::FINAL.for_gateway(gateway).winning_claim(translation, name)?.map(|claim| claim.namespace)))
 }
@@ -145,17 +153,17 @@ impl ClaimPhase {
     /// The phase that decides which listeners of tenants are programmed. It sees only the listeners that are defined in
     /// the Gateway's namespace.
     const EARLY: Self = Self {
-        parents: "_gateway-early-parents",
-        listeners: "_gateway-early-listeners",
-        claims: "_gateway-early-claims",
-        names: "_gateway-early-names",
+        parents: Collection::new("_gateway-early-parents"),
+        listeners: Collection::new("_gateway-early-listeners"),
+        claims: Collection::new("_gateway-early-claims"),
+        names: Collection::new("_gateway-early-names"),
     };
     /// The phase that decides which routes are served. It sees all programmed listeners.
     const FINAL: Self = Self {
-        parents: "gateway-listeners",
-        listeners: "_gateway-named-listeners",
-        claims: "gateway-route-hosts",
-        names: "_gateway-claimed-names",
+        parents: PARENTS,
+        listeners: Collection::new("_gateway-named-listeners"),
+        claims: Collection::new("gateway-route-hosts"),
+        names: Collection::new("_gateway-claimed-names"),
     };
 
     fn for_gateway<'a>(&'a self, gateway: &'a str) -> GatewayClaims<'a> {
@@ -178,8 +186,8 @@ impl ClaimPhase {
             items(&spec["parentRefs"]).iter().filter_map(|parent_ref| read("spec.parentRefs", parent_ref).ok());
         for reference in references.filter(Reference::is_gateway_api) {
             let namespace = reference.namespace_or(&own);
-            let query = Query::first(self.parents, json!([reference.kind_or("Gateway"), namespace, reference.name]));
-            let Some(parent) = translation.get::<Option<RouteParent>>(query)? else { continue };
+            let key = (reference.kind_or("Gateway"), namespace, &reference.name);
+            let Some(parent) = self.parents.first(translation, key)? else { continue };
             let gateway_claims = self.for_gateway(&parent.gateway);
             for listener in parent.listeners.iter().filter(|listener| listener.is_selected(&reference, kind)) {
                 if !admits(translation, &listener.namespaces, namespace, &own) {
@@ -205,7 +213,7 @@ impl GatewayClaims<'_> {
             let allowed = listener.namespaces.clone();
             let is_tenant = is_tenant(self.gateway, namespace);
             let named = NamedListener { namespace: namespace.to_owned(), port, allowed, is_tenant };
-            translation.emit(self.phase.listeners, json!([self.gateway, listener.host]), json!(named));
+            self.phase.listeners.emit(translation, (self.gateway, &listener.host), &named);
         }
     }
 
@@ -222,12 +230,12 @@ impl GatewayClaims<'_> {
 
     /// Emits a claim. The claims of a name are ordered by rank, the lowest first, and then by age.
     fn emit(self, translation: &mut Translation, name: &str, rank: u8, claim: &NamespaceClaim) {
-        translation.emit(self.phase.claims, json!([self.gateway, name, rank]), json!(claim));
-        translation.emit(self.phase.names, json!([self.gateway, name]), true.into());
+        self.phase.claims.emit(translation, (self.gateway, name, rank), claim);
+        self.phase.names.insert(translation, (self.gateway, name));
     }
 
     fn first_claim(self, translation: &mut Translation, name: &str) -> Result<Option<NamespaceClaim>> {
-        translation.get(Query::first(self.phase.claims, json!([self.gateway, name])))
+        self.phase.claims.first(translation, (self.gateway, name))
     }
 
     /// Returns the claim that wins a name.
@@ -286,7 +294,7 @@ impl GatewayClaims<'_> {
     }
 
     fn listeners(self, translation: &mut Translation, host: &str) -> Result<Vec<NamedListener>> {
-        translation.get(Query::collected(self.phase.listeners, json!([self.gateway, host])))
+        self.phase.listeners.all(translation, (self.gateway, host))
     }
 }
 

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     ServiceRef, Spec,
     facts::{HostFact, NamespaceHosts},
-    summary::IngressSummary,
+    summary::{IngressSummary, SUMMARIES},
 };
 use crate::options::{CertificateMode, Options, Satisfy};
 
@@ -136,7 +136,7 @@ fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> 
         for path in
             spec.host_paths().map(|(host, path)| [host, &path.text()].concat()).filter(|key| wanted.contains(key))
         {
-            let summary: IngressSummary = translation.get(Query::first("ingress-options", json!([namespace, name])))?;
+            let summary = SUMMARIES.first(translation, (namespace, name))?.unwrap_or_default();
             if !summary.is_canary() {
                 paths.entry(path).or_default().push(summary.options.unwrap_or(summary.own));
             }

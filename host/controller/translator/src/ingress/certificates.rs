@@ -2,11 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Certificate, Finding, Metadata, Query, Reason, Result, Translation, distinct, pair};
+use crate::translation::{
+    Certificate, Collection, Finding, Metadata, Query, Reason, Result, Translation, distinct, pair,
+};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Spec, facts::NamespaceHosts, parent_wildcard};
+
+/// The hosts with a client CA, by the wildcard directly above them.
+pub(crate) const CA_HOSTS: Collection<(String,), CaHost> = Collection::new("ingress-ca-hosts");
 
 /// The number of names that one entry excludes.
 const MAX_EXCLUSIONS: usize = 100;
@@ -35,12 +40,12 @@ pub(crate) struct CrtListEntry {
 #[derive(Serialize)]
 pub(super) struct BorrowedCertificate(pub(super) String, pub(super) [String; 2]);
 
-/// A value of the collection `ingress-ca-hosts`.
-#[derive(Deserialize)]
-struct CaHost {
-    host: String,
-    namespace: String,
-    created: String,
+/// A host with a client CA, and the namespace and creation time of its Ingress.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct CaHost {
+    pub(crate) host: String,
+    pub(super) namespace: String,
+    pub(super) created: String,
 }
 
 pub(crate) fn entries(
@@ -177,7 +182,7 @@ fn secret_for<'a>(spec: &'a Spec, host: &str) -> Option<&'a str> {
 fn with_exclusions(translation: &mut Translation, metadata: &Metadata, names: Vec<String>) -> Result<Vec<String>> {
     let mut filters = names.clone();
     for wildcard in names.iter().filter(|name| name.starts_with("*.")) {
-        let others: Vec<CaHost> = translation.get(Query::collected("ingress-ca-hosts", json!([wildcard])))?;
+        let others = CA_HOSTS.all(translation, (wildcard,))?;
         let older =
             others.iter().filter(|other| other.namespace != metadata.namespace && *other.created < *metadata.created());
         filters.extend(older.take(MAX_EXCLUSIONS / names.len()).map(|other| format!("!{}", other.host)));

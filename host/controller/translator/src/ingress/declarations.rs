@@ -7,7 +7,7 @@ mod tls;
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Metadata, Result, Translation};
+use crate::translation::{Collection, Metadata, Result, Translation};
 use serde::{Deserialize, Serialize};
 
 use self::{
@@ -22,6 +22,9 @@ use super::{
     plan, sharing,
 };
 use crate::{backends::rules::BackendRules, entries::Encoder, is_default, options::OptionMap};
+
+/// The aliases and redirecting names of each Ingress, by its namespace and name.
+const EXTRA_HOSTS: Collection<(String, String), String> = Collection::new("_ingress-extra-hosts");
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -88,7 +91,7 @@ pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) 
     let is_compared = !untrusted_tenants && !applied.is_canary;
     let host_keys = if is_compared { sharing::host_keys(spec, extra_hosts.keys()) } else { Vec::new() };
     for host in extra_hosts.keys().filter(|_| is_compared) {
-        translation.emit_typed("_ingress-extra-hosts", [&metadata.namespace, &metadata.name], host);
+        EXTRA_HOSTS.emit(translation, (&metadata.namespace, &metadata.name), host);
     }
     let mut builder = RouteBuilder::new(metadata, &applied, Encoder::for_ingress(normalize_paths));
     builder.add_plan(translation, plan)?;

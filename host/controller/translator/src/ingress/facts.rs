@@ -3,15 +3,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::translation::{Metadata, Query, Result, Translation};
+use crate::translation::{Collection, Metadata, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
-use super::{Spec, canary::CanaryPath, parent_wildcard, references::References};
+use super::{
+    Spec,
+    canary::CanaryPath,
+    certificates::{CA_HOSTS, CaHost},
+    owners::OWNERS,
+    parent_wildcard,
+    references::References,
+};
 use crate::options::Options;
 
-/// A value of the collection `ingress-hosts`.
+/// The facts about hosts, by namespace and host.
+const HOST_FACTS: Collection<(String, String), HostFact> = Collection::new("ingress-hosts");
+
+/// The set of the hosts that Ingresses name, by namespace, host and `rule` or `tls`.
+const HOST_NAMES: Collection<(String, String, String), bool> = Collection::new("ingress-host-names");
+
+/// A setting of one Ingress that concerns all Ingresses of its namespace with the same host.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum HostFact {
@@ -46,7 +58,7 @@ pub(super) fn publish(
     let aliases = options.host_aliases.as_deref().unwrap_or_default();
     let with_tls = spec.certificates().flat_map(|(_, hosts)| hosts).map(|host| (host, "tls"));
     for (host, kind) in hosts.iter().map(|host| (&**host, "rule")).chain(with_tls) {
-        translation.emit("ingress-host-names", json!([namespace, host, kind]), true.into());
+        HOST_NAMES.insert(translation, (namespace, host, kind));
     }
     if let Some(first) = hosts.first() {
         for alias in aliases {
@@ -60,8 +72,9 @@ pub(super) fn publish(
     for host in hosts.iter().chain(aliases) {
         HostFact::Ca(secret.to_owned()).emit(translation, namespace, host);
         if text::is_lower_word(host, 1..=253, ".-") && !host.starts_with(['.', '-']) {
-            let owner = json!({ "host": host, "namespace": namespace, "created": metadata.created() });
-            translation.emit("ingress-ca-hosts", json!([parent_wildcard(host)]), owner);
+            let ca_host =
+                CaHost { host: host.clone(), namespace: namespace.to_owned(), created: metadata.created().to_owned() };
+            CA_HOSTS.emit(translation, (parent_wildcard(host),), &ca_host);
         }
     }
     Ok(())
@@ -71,7 +84,7 @@ pub(super) fn publish(
 
 impl HostFact {
     pub(super) fn emit(&self, translation: &mut Translation, namespace: &str, host: &str) {
-        translation.emit("ingress-hosts", json!([namespace, host]), json!(self));
+        HOST_FACTS.emit(translation, (namespace, host), self);
     }
 }
 
@@ -121,7 +134,7 @@ impl<'a> NamespaceHosts<'a> {
     pub(super) fn facts(&self, translation: &mut Translation, host: &str) -> Result<HostFacts> {
         match self.known.get(host) {
             Some(facts) => Ok(facts.clone()),
-            None => translation.get(Query::collected("ingress-hosts", json!([self.namespace, host]))),
+            None => HOST_FACTS.all(translation, (self.namespace, host)).map(HostFacts),
         }
     }
 
@@ -132,7 +145,7 @@ impl<'a> NamespaceHosts<'a> {
 
     /// Returns whether no rule of the namespace has the name, and no other namespace owns it.
     pub(super) fn is_available(&self, translation: &mut Translation, host: &str) -> Result<bool> {
-        let owner: Option<String> = translation.get(Query::first("ingress-host-owners", json!([host])))?;
+        let owner = OWNERS.first(translation, (host,))?;
         Ok(!self.is_named(translation, host, "rule")? && owner.is_none_or(|owner| owner == self.namespace))
     }
 
@@ -149,8 +162,7 @@ impl<'a> NamespaceHosts<'a> {
     }
 
     fn is_named(&self, translation: &mut Translation, host: &str, kind: &str) -> Result<bool> {
-        let keys: Vec<Value> =
-            translation.get(Query::keys("ingress-host-names", json!([self.namespace, host, kind])))?;
+        let keys = HOST_NAMES.keys(translation, (self.namespace, host, kind))?;
         Ok(!keys.is_empty())
     }
 }

@@ -4,15 +4,16 @@
 //! Each mark is a key of the collection `ingress-host-marks`. An Ingress reads only the keys and the oldest value, so
 //! that its cost does not grow with the number of Ingresses on the host.
 
-use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Finding, KeyPart, Metadata, Reason, Result, Translation};
 use route_model::Block;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::{Spec, parent_wildcard};
 use crate::options::{OptionMap, Options, is_on};
 
-const COLLECTION: &str = "ingress-host-marks";
+/// The options that each mark shares, by namespace, host and mark.
+const MARKS: Collection<(String, String, HostMark), Options> = Collection::new("ingress-host-marks");
+
 const SERVER_OPTIONS: [&str; 4] =
     ["server-block", "server-block-closes", "underscores-in-headers", "backend-server-header"];
 
@@ -24,6 +25,8 @@ enum HostMark {
     Server,
     AppRoot,
 }
+
+impl KeyPart<Self> for HostMark {}
 
 /// The namespace, the host and the mark of each key for the hosts of an Ingress and their wildcards.
 #[derive(Default, Deserialize)]
@@ -48,7 +51,7 @@ pub(super) fn publish(
     for (mark, _, names) in marks.into_iter().filter(|(_, applies, _)| *applies) {
         let shared = options.only(|name| names.contains(&name));
         for host in spec.served_hosts() {
-            translation.emit_typed(COLLECTION, (&metadata.namespace, host, mark), &shared);
+            MARKS.emit(translation, (&metadata.namespace, host, mark), &shared);
         }
     }
 }
@@ -71,7 +74,7 @@ impl HostMarks {
     pub(super) fn apply(&self, translation: &mut Translation, host: &str, own: &Options) -> Result<Option<Options>> {
         let mut shared = Vec::new();
         for key in [HostMark::Server, HostMark::AppRoot].into_iter().filter_map(|mark| self.find(host, mark)) {
-            shared.push(translation.get::<Options>(Query::first(COLLECTION, json!(key)))?);
+            shared.push(MARKS.first(translation, key)?.unwrap_or_default());
         }
         if shared.iter().all(Options::is_empty) {
             return Ok(None);

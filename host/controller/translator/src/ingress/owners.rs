@@ -1,13 +1,25 @@
 //! Gives each host name to one namespace, for the setting `untrusted_tenants`. The empty name stands for rules without
 //! a host.
 
-use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation, non_empty};
+use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation, non_empty};
 use route_model::text;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{Spec, Tls, parent_wildcard, redirects::www_counterpart};
 use crate::options::{OptionMap, Options, is_on};
+
+/// The claims of Ingresses and of routes on the shared ports, by host name.
+pub(crate) const CLAIMS: Collection<(String,), Claim> = Collection::new("ingress-host-claims");
+
+/// The claims of routes to wildcards, by wildcard and namespace.
+pub(crate) const DOMAIN_CLAIMS: Collection<(String, String), Claim> = Collection::new("_ingress-domain-claims");
+
+/// The sorted host names that each Ingress claims, by its namespace and name.
+pub(crate) const CLAIMED_HOSTS: Collection<(String, String), Vec<String>> = Collection::new("ingress-claimed-hosts");
+
+/// The namespace that owns each claimed host name, by that name.
+pub(crate) const OWNERS: Collection<(String,), String> = Collection::new("ingress-host-owners");
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -24,9 +36,9 @@ pub(crate) struct SpecInput {
     spec: OptionMap,
 }
 
-/// A value of the collection `ingress-host-claims`.
-#[derive(Deserialize)]
-struct Claim {
+/// The claim of an object to a host name.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Claim {
     namespace: String,
     age: String,
     /// Whether the Ingress handles the requests that no path matches.
@@ -49,10 +61,9 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
     names.dedup();
     for name in &names {
         let has_default = redirected.contains(name) || (serves_whole_hosts && hosts.contains(name));
-        let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": has_default });
-        translation.emit("ingress-host-claims", json!([name]), claim);
+        CLAIMS.emit(translation, (name,), &Claim { has_default, ..Claim::new(&metadata) });
     }
-    translation.emit("ingress-claimed-hosts", json!([metadata.namespace, metadata.name]), json!(names));
+    CLAIMED_HOSTS.emit(translation, (&metadata.namespace, &metadata.name), &names);
     Ok(())
 }
 
@@ -60,14 +71,14 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
 /// covers it.
 pub(crate) fn decide_owner(translation: &mut Translation, host: String) -> Result<()> {
     let wildcard = if host.is_empty() || host.starts_with('.') { host.clone() } else { parent_wildcard(&host) };
-    let wider: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([wildcard])))?;
-    let widest: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([""])))?;
-    let claims: Vec<Claim> = translation.get(Query::collected("ingress-host-claims", json!([host])))?;
+    let wider = CLAIMS.first(translation, (&wildcard,))?;
+    let widest = CLAIMS.first(translation, ("",))?;
+    let claims = CLAIMS.all(translation, (&host,))?;
     let domains = domain_claims(translation, &host)?;
     let Some(own) = claims.first() else { return Ok(()) };
     let older = wider.iter().chain(&domains).filter(|wider| wider.age < own.age);
     let owner = &older.min_by_key(|wider| &wider.age).unwrap_or(own).namespace;
-    translation.emit("ingress-host-owners", json!([host]), json!(owner));
+    OWNERS.emit(translation, (&host,), owner);
     // The host's other paths must not reach another namespace's wildcard, or its rules without a host.
     let is_exposed = wider.iter().chain(&widest).any(|claim| claim.namespace != *owner);
     let is_covered = (host != wildcard && wider.as_ref().is_some_and(|wider| wider.namespace == *owner))
@@ -84,10 +95,8 @@ fn domain_claims(translation: &mut Translation, host: &str) -> Result<Vec<Claim>
     let mut claims = Vec::new();
     for (dot, _) in host.rmatch_indices('.').take_while(|(dot, _)| host.len() - dot < 253) {
         let wildcard = format!("*{}", &host[dot..]);
-        let oldest: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([wildcard])))?;
-        if let Some(Claim { namespace, .. }) = oldest {
-            let query = Query::first("_ingress-domain-claims", json!([wildcard, namespace]));
-            claims.extend(translation.get::<Option<Claim>>(query)?);
+        if let Some(oldest) = CLAIMS.first(translation, (&wildcard,))? {
+            claims.extend(DOMAIN_CLAIMS.first(translation, (wildcard, oldest.namespace))?);
         }
     }
     Ok(claims)
@@ -98,11 +107,9 @@ pub(crate) fn remove_foreign_hosts(
     translation: &mut Translation,
     SpecInput { metadata, mut spec }: SpecInput,
 ) -> Result<OptionMap> {
-    let mut foreign: Vec<String> =
-        translation.get(Query::first("ingress-claimed-hosts", json!([metadata.namespace, metadata.name])))?;
+    let mut foreign = CLAIMED_HOSTS.first(translation, (&metadata.namespace, &metadata.name))?.unwrap_or_default();
     foreign.retain(|host| {
-        let owner = translation.value(Query::first("ingress-host-owners", json!([host])));
-        let owner = owner.as_str().unwrap_or_default();
+        let owner = OWNERS.find(translation, (host,)).unwrap_or_default();
         if owner != metadata.namespace {
             let subject =
                 if host.is_empty() { "rules without a host are".to_owned() } else { format!("host {host} is") };
@@ -137,6 +144,12 @@ pub(crate) fn remove_foreign_hosts(
     }
     spec.extend([("rules".to_owned(), rules.into()), ("tls".to_owned(), certificates.into())]);
     Ok(spec)
+}
+
+impl Claim {
+    pub(crate) fn new(metadata: &Metadata) -> Self {
+        Self { namespace: metadata.namespace.clone(), age: metadata.age(), has_default: false }
+    }
 }
 
 #[cfg(test)]

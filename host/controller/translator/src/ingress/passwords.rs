@@ -2,11 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::translation::{Finding, Reason, Translation};
+use crate::translation::{Collection, Finding, Reason, Translation};
 use route_model::{regex, text};
-use serde_json::json;
 
 use crate::options::UserFormat;
+use serde::Serialize;
+
+/// The hashes that only crypt(3) can verify, by the namespace of their Secret.
+const HASHES: Collection<(String,), PasswordHash<'static>> = Collection::new("password-hashes");
+
+/// A user of a HAProxy userlist.
+#[derive(Serialize)]
+struct PasswordHash<'a> {
+    user: &'a str,
+    hash: &'a str,
+    cost: u64,
+}
 
 const MAX_USERS: usize = 1000;
 /// Without a current agent, HAProxy computes each crypt(3) hash whenever it loads, so their total cost is limited.
@@ -47,11 +58,7 @@ pub(super) fn declare(
         );
         if cost > 0 {
             // Only crypt(3) can verify this hash. Its user name is the digest that credentials.map refers to.
-            translation.emit(
-                "password-hashes",
-                json!([namespace]),
-                json!({ "user": user, "hash": hash, "cost": cost }),
-            );
+            HASHES.emit(translation, (namespace,), &PasswordHash { user: &user, hash, cost });
         }
         has_users = true;
     }

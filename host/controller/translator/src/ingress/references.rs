@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Authority, Detail, Finding, Query, Reason, Result, Revocations, Translation, to_text};
+use crate::translation::{
+    Authority, Collection, Detail, Finding, Query, Reason, Result, Revocations, Translation, to_text,
+};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use route_model::{Destination, regex};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     api_keys,
@@ -16,9 +18,13 @@ use super::{
     url,
 };
 use crate::{
+    annotations::defaults::DEFAULT_OPTIONS,
     checks::DeclaredCheck,
     options::{CertificateMode, OptionMap, Options, UserFormat, is_on},
 };
+
+/// The `policy` of each backend that all Ingresses share, by namespace, Service, port and the end of its name.
+const SHARED_SERVICES: Collection<(String, String, u64, String), Value> = Collection::new("annotation-services");
 
 /// The references of one namespace.
 #[derive(Clone, Copy)]
@@ -56,8 +62,7 @@ impl References<'_> {
     ) -> Result<ResolvedReferences> {
         let mut resolved = self.resolve_access(translation, options, hosts)?;
         if let Some(auth) = resolved.auth.as_ref().filter(|_| is_on(options.like_nginx)) {
-            let default = translation.value(Query::first("annotation-defaults", json!([])).field(&["auth-url"]));
-            let is_operators = default.as_str() == options.auth_url.as_deref();
+            let is_operators = DEFAULT_OPTIONS.find_field(translation, (), "auth-url") == options.auth_url;
             url::mark_auth_endpoint(translation, if is_operators { "" } else { self.namespace }, auth, hosts);
         }
         if let Some(service) = &options.fallback_service {
@@ -362,7 +367,7 @@ impl References<'_> {
             && translation.value(Query::setting("external_names").field(&["cross_namespace"])) == true;
         if is_shared
             || is_open
-            || translation.value(Query::first("annotation-defaults", json!([])).field(&[option])) == value
+            || DEFAULT_OPTIONS.find_field::<String>(translation, (), option).as_deref() == Some(value)
         {
             return Ok(true);
         }
@@ -393,7 +398,7 @@ fn share_port(
         return None;
     };
     let SharedProtocol { suffix, policy } = protocol;
-    translation.emit("annotation-services", json!([namespace, name, port["port"], suffix]), policy);
+    SHARED_SERVICES.emit(translation, (namespace, name, &port["port"], &suffix), &policy);
     Some(format!("{namespace}_-_{name}_{}:{suffix}", port["port"]))
 }
 

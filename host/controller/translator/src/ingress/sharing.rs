@@ -2,11 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Metadata, Result, Translation};
+use crate::translation::{Collection, Metadata, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 
 use super::Spec;
+
+/// The paths of all Ingresses, by domain, first label, each segment and `/`.
+const PATHS: Collection<Vec<String>, SharedPath<'static>> = Collection::new("ingress-paths");
+
+/// The keys of [`PATHS`] that each Ingress is compared with, by its namespace and name.
+const OWN_PATHS: Collection<(String, String), OwnPaths<'static>> = Collection::new("ingress-own-paths");
 
 const MAX_SEGMENTS: usize = 8;
 
@@ -18,7 +24,12 @@ pub(crate) struct SharingInput {
     extra_hosts: Vec<String>,
 }
 
-/// A value of the collection `ingress-paths`.
+/// The age of an Ingress, the keys above its paths, and the keys below them. Each key comes with its route, and a key
+/// below also with the start of its paths.
+#[derive(Serialize)]
+struct OwnPaths<'a>(&'a str, Vec<(Vec<&'a str>, String)>, Vec<(Vec<&'a str>, String, String)>);
+
+/// A path of an Ingress.
 #[derive(Serialize)]
 struct SharedPath<'a> {
     route: &'a str,
@@ -67,7 +78,7 @@ pub(crate) fn publish_shared_paths(
         let Metadata { namespace, name, .. } = &metadata;
         let prefix = (!is_exact).then_some(&*route);
         let entry = SharedPath { route: &route, prefix, start: &start, namespace, name, age: &age };
-        translation.emit_typed("ingress-paths", key(label, segments.len()), entry);
+        PATHS.emit(translation, key(label, segments.len()), &entry);
         above.extend((0..segments.len() + usize::from(is_exact)).map(|depth| (key(label, depth), route.clone())));
         if label != "*" {
             above.extend((0..=segments.len()).map(|depth| (key("*", depth), route.clone())));
@@ -77,7 +88,7 @@ pub(crate) fn publish_shared_paths(
             below.push((key, route, start));
         }
     }
-    translation.emit_typed("ingress-own-paths", [&metadata.namespace, &metadata.name], (age, above, below));
+    OWN_PATHS.emit(translation, (&metadata.namespace, &metadata.name), &OwnPaths(&age, above, below));
     Ok(())
 }
 

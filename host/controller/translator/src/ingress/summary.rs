@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Detail, Finding, Metadata, Query, Reason, Result, Translation, distinct, to_text};
+use crate::translation::{
+    Collection, Detail, Finding, Metadata, Query, Reason, Result, Translation, distinct, to_text,
+};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +15,9 @@ use crate::{
     annotations::{self, AnnotationSettings, Origin, Table},
     options::{OptionMap, Options, ProxyProtocol, is_on, restricts_access},
 };
+
+/// The summary of each Ingress, which the snippet `_annotations-reader` emits, by namespace and name.
+pub(crate) const SUMMARIES: Collection<(String, String), IngressSummary> = Collection::new("ingress-options");
 
 /// The options that take part in access control without restricting it themselves, and need to read the request.
 const HTTP_CONTROLS: [&str; 5] =
@@ -35,7 +40,7 @@ pub(crate) struct SummaryInput {
     settings: AnnotationSettings,
 }
 
-/// A value of the collection `ingress-options`.
+/// The result of reading the annotations of an Ingress.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct IngressSummary {

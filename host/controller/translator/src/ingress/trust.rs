@@ -2,12 +2,18 @@
 
 use std::net::IpAddr;
 
-use crate::translation::{Finding, Query, Reason, Translation, without_nulls};
+use crate::translation::{Collection, Finding, Query, Reason, Translation, without_nulls};
 use route_model::{Destination, text};
 use serde_json::{Value, json};
 
 use super::url::Url;
 use crate::backends::shortened;
+
+/// The set of the ports of the servers that the system's CAs verify.
+const REMOTE_PORTS: Collection<(u64,), bool> = Collection::new("_remote-ports");
+
+/// The set of the backends that a Secret's CAs verify, by backend and the Secret's namespace and name.
+const REMOTE_AUTHORITIES: Collection<(String, String, String), bool> = Collection::new("_remote-authorities");
 
 pub(crate) const SYSTEM_CA: &str = "@system-ca";
 
@@ -49,14 +55,14 @@ impl Trust {
         match self {
             Self::Any => return Destination { backend: "haptic-remote-unverified".to_owned(), ..remote },
             Self::Default => {
-                translation.emit("_remote-ports", json!([remote.port]), true.into());
+                REMOTE_PORTS.insert(translation, (remote.port,));
                 // The path and the query may have a credential.
                 list_for_preflight(translation, &format!("https://{} ({option})", remote.host));
             }
             Self::Authority(secret) => {
                 let (namespace, name) = secret.split_once('/').unwrap_or_default();
                 remote.backend = shortened(format!("haptic-remote-tls:{namespace}:{name}"));
-                translation.emit("_remote-authorities", json!([remote.backend, namespace, name]), true.into());
+                REMOTE_AUTHORITIES.insert(translation, (&remote.backend, namespace, name));
             }
         }
 

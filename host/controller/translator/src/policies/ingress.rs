@@ -7,10 +7,9 @@ use crate::translation::{
 };
 use route_model::text;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::{
-    lists,
+    POLICIES, lists,
     merge::{MergedPolicies, lost_fields},
 };
 use crate::{
@@ -117,8 +116,7 @@ fn conflicts(translation: &mut Translation, namespace: &str, named: &[String]) -
     let mut earlier = Options::default();
     let mut findings = Vec::new();
     for name in named.iter().filter(|_| named.len() > 1) {
-        let query = Query::first("_route-policies", json!([namespace, name])).field(&["options"]);
-        let mut options: Options = translation.get(query)?;
+        let mut options: Options = POLICIES.first_field(translation, (namespace, name), "options")?.unwrap_or_default();
         let lost = lost_fields(&options, &earlier).join(", ");
         if !lost.is_empty() {
             let message = format!("{lost} of RoutePolicy {name} has no effect, because a policy named before it wins");

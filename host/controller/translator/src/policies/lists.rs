@@ -1,15 +1,15 @@
 //! The long address lists of a policy. Every route reads the emitted policy, so that value has only references to them.
 
-use crate::translation::{Query, Result, Translation, parse};
+use crate::translation::{Collection, Result, Translation};
 use route_model::ListReference;
 use route_options::OptionName;
-use serde_json::json;
 
 use super::ParsedPolicy;
 use crate::{address_lists, annotations::fields::annotation_key};
 
-/// The collection of the networks, by namespace and reference.
-const COLLECTION: &str = "_route-policy-lists";
+/// The networks of each long list, by namespace and reference.
+const LISTS: Collection<(String, String), Vec<String>> = Collection::new("_route-policy-lists");
+
 const OPTIONS: [OptionName; 2] = [OptionName::AllowList, OptionName::DenyList];
 
 /// Stores the long lists, and puts their references into the options.
@@ -21,7 +21,7 @@ pub(super) fn store(translation: &mut Translation, namespace: &str, parsed: &mut
     let lists = [(replaced.allow_list, &parsed.options.allow_list), (replaced.deny_list, &parsed.options.deny_list)];
     for (option, (networks, stored)) in OPTIONS.into_iter().zip(lists) {
         if let (Some(networks), Some([reference])) = (networks, stored.as_deref()) {
-            translation.emit_typed(COLLECTION, [namespace, reference.as_str()], networks);
+            LISTS.emit(translation, (namespace, reference), &networks);
             parsed.annotations.remove(&annotation_key(option));
         }
     }
@@ -43,7 +43,6 @@ fn expand_item(translation: &mut Translation, namespace: &str, item: &str) -> Ve
         return vec![item.to_owned()];
     }
 
-    let networks = translation.value(Query::first(COLLECTION, json!([namespace, item])));
     // A reference that remains is an invalid network, which closes the routes.
-    parse(&networks).unwrap_or_else(|_| vec![item.to_owned()])
+    LISTS.find(translation, (namespace, item)).unwrap_or_else(|| vec![item.to_owned()])
 }

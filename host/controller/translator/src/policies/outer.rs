@@ -1,10 +1,10 @@
 //! The filters and header edits that an enclosing object, such as a Gateway, applies at its own level.
 
-use crate::translation::{Query, Result, Translation, pair};
+use crate::translation::{Result, Translation, pair};
 use route_model::{Filters, Header, Match, OuterPolicy};
-use serde_json::json;
 
 use crate::{
+    annotations::defaults::DEFAULT_OPTIONS,
     ingress::{
         access,
         references::ResolvedReferences,
@@ -14,7 +14,7 @@ use crate::{
 };
 
 pub(crate) fn default_options(translation: &mut Translation) -> Result<Options> {
-    translation.get(Query::first("annotation-defaults", json!([])))
+    Ok(DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default())
 }
 
 /// Returns whether an option other than CORS applies before the access control of its object.

@@ -1,7 +1,8 @@
 //! Whether an object that a policy targets belongs to this installation, even if it is not served.
 
+use crate::ingress::summary::SUMMARIES;
 use crate::translation::{Query, Translation, to_text};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// The number of parents that are looked up for one route.
 const MAX_PARENTS: usize = 32;
@@ -9,10 +10,7 @@ const MAX_PARENTS: usize = 32;
 pub(super) fn is_own(translation: &mut Translation, resource: &str, namespace: &str, name: &str) -> bool {
     let mut spec = |field| translation.value(Query::object(resource, &[namespace, name]).field(&["spec", field]));
     let (parents, known): (Vec<Value>, &[&str]) = match resource {
-        "ingresses" => {
-            let read = Query::first("ingress-options", json!([namespace, name])).field(&["closed"]);
-            return !translation.value(read).is_null();
-        }
+        "ingresses" => return SUMMARIES.find_field::<bool>(translation, (namespace, name), "closed").is_some(),
         "gateways" => {
             let class = to_text(&spec("gatewayClassName"));
             let owner =

@@ -2,13 +2,18 @@
 
 use crate::translation::{
     Finding, Metadata, Phase, Query, Reason, Result, Translation,
-    policies::{Attached, MAX_POLICIES},
+    policies::{MAX_POLICIES, TARGETS, USERS},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{GATEWAY_GROUP, MAX_TARGETS, ParsedPolicy, TARGET_KINDS, TargetRef, merge::lost_fields, ownership};
-use crate::options::Options;
+use super::{
+    GATEWAY_GROUP, MAX_TARGETS, POLICIES, ParsedPolicy, TARGET_KINDS, TargetRef, merge::lost_fields, ownership,
+};
+use crate::{
+    gateway::listeners::{PARENTS, ParentListener},
+    options::Options,
+};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,7 +35,7 @@ struct StatusReporter<'a> {
 pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
     let mut reporter = StatusReporter { namespace, name, parsed: ParsedPolicy::find(translation, namespace, name)? };
-    let users: Vec<[String; 4]> = translation.get(Query::keys("_route-policy-users", json!([namespace, name])))?;
+    let users = USERS.keys(translation, (namespace, name))?;
     let listed = input.targets.as_array().into_iter().flatten().take(MAX_TARGETS);
     let targets: Vec<TargetRef> = listed.filter_map(|target| crate::translation::parse(target).ok()).collect();
     let mut ancestors = Vec::new();
@@ -48,7 +53,7 @@ pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) ->
         }
         ancestors.push((target.clone(), problem.err()));
     }
-    for [.., kind, name] in users {
+    for (.., kind, name) in users {
         if !targets.iter().any(|target| target.kind == kind && target.name == name) {
             let group = if kind == "Ingress" { "networking.k8s.io" } else { GATEWAY_GROUP }.to_owned();
             ancestors.push((TargetRef { group, kind, name, section_name: String::new() }, None));
@@ -97,12 +102,11 @@ impl StatusReporter<'_> {
             return Ok(missing(format!("a policy cannot target the kind {kind}")));
         };
         let sections = if ["Gateway", "ListenerSet"].contains(&kind.as_str()) {
-            let parent = Query::first("gateway-listeners", json!([kind, self.namespace, name])).field(&["listeners"]);
-            let listeners: Option<Vec<Value>> = translation.get(parent)?;
-            listeners.map(|all| all.iter().map(|listener| crate::translation::to_text(&listener["name"])).collect())
+            let listeners: Option<Vec<ParentListener>> =
+                PARENTS.first_field(translation, (kind, self.namespace, name), "listeners")?;
+            listeners.map(|all| all.into_iter().map(|listener| listener.name).collect())
         } else {
-            let key = json!([self.namespace, self.name, kind, name]);
-            translation.get::<Option<Vec<String>>>(Query::first("_route-policy-users", key))?
+            USERS.first(translation, (self.namespace, self.name, kind, name))?
         };
         let found = translation.value(Query::object(resource, &[self.namespace, name]).field(&["metadata", "name"]));
         Ok(match sections {
@@ -120,8 +124,8 @@ impl StatusReporter<'_> {
 
     fn find_problem(&self, translation: &mut Translation, target: &TargetRef) -> Result<Option<Problem>> {
         let TargetRef { kind, name, section_name, .. } = target;
-        let key = json!([self.namespace, kind.to_ascii_lowercase(), name, section_name]);
-        let count: usize = translation.get(Query::count("_route-policy-targets", key.clone()))?;
+        let key = (self.namespace, kind.to_ascii_lowercase(), name, section_name);
+        let count = TARGETS.count(translation, &key)?;
         if count > MAX_POLICIES {
             let message =
                 format!("{kind} {name} is closed, because it has more than {MAX_POLICIES} policies; combine them");
@@ -131,12 +135,11 @@ impl StatusReporter<'_> {
             let message = "spec.clientCaSecret works only for Ingresses, and closes other routes; use spec.tls.frontend of the Gateway";
             return Ok(Some((Reason::Invalid, message.to_owned())));
         }
-        let competitors =
-            (count > 1).then(|| translation.get::<Vec<Attached>>(Query::collected("_route-policy-targets", key)));
+        let competitors = if count > 1 { TARGETS.all(translation, key)? } else { Vec::new() };
         let mut conflicts = Vec::new();
-        for older in competitors.transpose()?.iter().flatten().take_while(|policy| policy.name != self.name) {
-            let query = Query::first("_route-policies", json!([self.namespace, older.name])).field(&["options"]);
-            let options: Options = translation.get(query)?;
+        for older in competitors.iter().take_while(|policy| policy.name != self.name) {
+            let options: Options =
+                POLICIES.first_field(translation, (self.namespace, &older.name), "options")?.unwrap_or_default();
             let lost = lost_fields(&self.parsed.options, &options).into_iter();
             conflicts.extend(lost.map(|field| format!("{field} of the older policy {}", older.name)));
         }

@@ -4,9 +4,14 @@ use std::collections::BTreeSet;
 
 use route_model::{Match, PathType};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
-use crate::translation::{Finding, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Finding, Reason, Result, Translation};
+
+/// The length of each match of a route for a login's redirect path, by login, listener and host.
+const ROUTE_LENGTHS: Collection<(String, String, String), usize> = Collection::new("_route-callback-lengths");
+
+/// The same for Ingresses, whose listener is empty.
+const INGRESS_LENGTHS: Collection<(String, String, String), usize> = Collection::new("_ingress-callback-lengths");
 
 const HINT: &str = "choose another redirect path, or give that route the same RoutePolicy";
 
@@ -64,29 +69,24 @@ pub(crate) fn match_length<'a>(matches: impl IntoIterator<Item = &'a Match>, pat
 impl Callback {
     /// Returns the collection that records the length of each match for a login's redirect path. Ingresses have their
     /// own, because it is read before Gateway API routes are rendered.
-    fn collection(&self) -> &'static str {
-        if self.listener.is_some() { "_route-callback-lengths" } else { "_ingress-callback-lengths" }
+    fn collection(&self) -> Collection<(String, String, String), usize> {
+        if self.listener.is_some() { ROUTE_LENGTHS } else { INGRESS_LENGTHS }
+    }
+
+    fn key(&self) -> (&str, &str, &str) {
+        (&self.login, self.listener.as_deref().unwrap_or_default(), &self.host)
     }
 
     /// Records that a route with the login matches the redirect path. `length` comes from [`match_length`].
     pub(crate) fn cover(&self, translation: &mut Translation, length: usize) {
-        translation.emit(
-            self.collection(),
-            json!([self.login, self.listener.as_deref().unwrap_or_default(), self.host]),
-            length.into(),
-        );
+        self.collection().emit(translation, self.key(), &length);
     }
 
     /// Warns if a route without the login matches the redirect path more specifically than all routes with it. It must
     /// run in a later unit than [`Self::cover`].
     pub(crate) fn report_if_taken(&self, translation: &mut Translation) -> Result<()> {
-        let Self { login, listener, host, path } = self;
-        let key = json!([login, listener.as_deref().unwrap_or_default(), host]);
-        let longest = translation
-            .get::<Vec<usize>>(Query::collected(self.collection(), key))?
-            .into_iter()
-            .max()
-            .unwrap_or_default();
+        let Self { listener, host, path, .. } = self;
+        let longest = self.collection().all(translation, self.key())?.into_iter().max().unwrap_or_default();
         if longest > path.len() {
             return Ok(());
         }

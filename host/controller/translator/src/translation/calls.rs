@@ -60,15 +60,6 @@ impl Translation<'_> {
         (step(self), self.findings[first..].to_vec())
     }
 
-    /// Adds a value to a collection that later units can read.
-    pub(crate) fn emit(&mut self, collection: &str, key: Value, value: Value) {
-        self.emit_typed(collection, key, value);
-    }
-
-    pub(crate) fn emit_typed(&mut self, collection: &str, key: impl Serialize, value: impl Serialize) {
-        self.call("emit", collection, json!({ "key": key, "value": value }));
-    }
-
     pub(crate) fn map_entry(&mut self, map: &str, key: &str, value: &str) {
         self.call("map_entry", map, json!({ "key": key, "value": value }));
     }

@@ -1,19 +1,19 @@
 //! Typed collections, through which the units of one stage pass values to those of later stages.
 
-use std::marker::PhantomData;
+use std::{borrow::Borrow, marker::PhantomData};
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{Query, Result, Translation};
+use super::{Query, Result, Translation, parse};
 
-/// A collection whose keys are tuples `K` of `String` and `u64`, and whose values are `V`.
+/// A collection whose keys are tuples `K` of `String`, `u64` and unit enums, and whose values are `V`.
 ///
 /// A reader names the start of a key. It gets the values in the order of their keys, and for one key those of the oldest
 /// object first. Its unit runs again when that result changes.
 pub(crate) struct Collection<K, V> {
     name: &'static str,
-    types: PhantomData<fn(K, V)>,
+    types: PhantomData<fn() -> (K, V)>,
 }
 
 /// An argument for a part of a key that has the type `P`.
@@ -34,13 +34,14 @@ impl<K, V> Collection<K, V> {
         Self { name, types: PhantomData }
     }
 
-    pub(crate) fn emit(&self, translation: &mut Translation, key: impl WholeKey<K>, value: &V)
+    pub(crate) fn emit<B: Serialize + ?Sized>(&self, translation: &mut Translation, key: impl WholeKey<K>, value: &B)
     where
-        V: Serialize,
+        V: Borrow<B>,
     {
         translation.call("emit", self.name, json!({ "key": key.parts(), "value": value }));
     }
 
+    /// Returns the first value, without its null fields. A value of another type fails the unit.
     pub(crate) fn first(&self, translation: &mut Translation, prefix: impl Prefix<K>) -> Result<Option<V>>
     where
         V: DeserializeOwned,
@@ -56,6 +57,24 @@ impl<K, V> Collection<K, V> {
         field: &str,
     ) -> Result<Option<F>> {
         translation.get(self.query("first", &prefix).field(&[field]))
+    }
+
+    /// Returns the first value as it was emitted. Unlike [`Self::first`], it treats a value of another type as absent.
+    pub(crate) fn find(&self, translation: &mut Translation, prefix: impl Prefix<K>) -> Option<V>
+    where
+        V: DeserializeOwned,
+    {
+        parse(&translation.value(self.query("first", &prefix))).ok()?
+    }
+
+    /// Returns one field of the first value as it was emitted. A field of another type counts as absent.
+    pub(crate) fn find_field<F: DeserializeOwned>(
+        &self,
+        translation: &mut Translation,
+        prefix: impl Prefix<K>,
+        field: &str,
+    ) -> Option<F> {
+        parse(&translation.value(self.query("first", &prefix).field(&[field]))).ok()?
     }
 
     pub(crate) fn all(&self, translation: &mut Translation, prefix: impl Prefix<K>) -> Result<Vec<V>>
@@ -77,8 +96,8 @@ impl<K, V> Collection<K, V> {
         translation.get(self.query("count", &prefix))
     }
 
-    pub(crate) fn contains(&self, translation: &mut Translation, prefix: impl Prefix<K>) -> Result<bool> {
-        Ok(self.count(translation, prefix)? > 0)
+    pub(crate) fn contains(&self, translation: &mut Translation, prefix: impl Prefix<K>) -> bool {
+        !translation.value(self.query("first", &prefix)).is_null()
     }
 
     fn query(&self, kind: &'static str, prefix: &impl Prefix<K>) -> Query {
@@ -97,9 +116,11 @@ impl<K> Collection<K, bool> {
 
 impl KeyPart<String> for str {}
 impl KeyPart<String> for String {}
-impl KeyPart<u64> for u16 {}
+impl KeyPart<u64> for u8 {}
 impl KeyPart<u64> for u64 {}
-impl KeyPart<u64> for usize {}
+/// An unvalidated port of an object. A string is a different key from the number. Anything but a string or an integer
+/// fails the unit.
+impl KeyPart<u64> for Value {}
 impl<P, T: KeyPart<P> + ?Sized> KeyPart<P> for &T {}
 
 // === impl Prefix ===
@@ -111,6 +132,22 @@ impl<K> Prefix<K> for () {
 }
 
 impl WholeKey<()> for () {}
+
+impl<K, T: Prefix<K>> Prefix<K> for &T {
+    fn parts(&self) -> Vec<Value> {
+        T::parts(self)
+    }
+}
+
+impl<K, T: WholeKey<K>> WholeKey<K> for &T {}
+
+impl Prefix<Vec<String>> for Vec<&str> {
+    fn parts(&self) -> Vec<Value> {
+        self.iter().map(|part| json!(part)).collect()
+    }
+}
+
+impl WholeKey<Vec<String>> for Vec<&str> {}
 
 /// Makes a tuple of arguments a whole key of its own length, and a prefix of the keys that have these further parts.
 macro_rules! tuple_keys {
@@ -133,6 +170,8 @@ macro_rules! tuple_keys {
 
 tuple_keys!([0: A for P], [Q], [Q, R], [Q, R, S], [Q, R, S, T]);
 tuple_keys!([0: A for P, 1: B for Q], [R], [R, S], [R, S, T]);
-tuple_keys!([0: A for P, 1: B for Q, 2: C for R], [S], [S, T]);
-tuple_keys!([0: A for P, 1: B for Q, 2: C for R, 3: D for S], [T]);
+tuple_keys!([0: A for P, 1: B for Q, 2: C for R], [S], [S, T], [S, T, U]);
+tuple_keys!([0: A for P, 1: B for Q, 2: C for R, 3: D for S], [T], [T, U]);
 tuple_keys!([0: A for P, 1: B for Q, 2: C for R, 3: D for S, 4: E for T]);
+tuple_keys!([0: A for P, 1: B for Q, 2: C for R, 3: D for S, 4: E for T, 5: F for U]);
+tuple_keys!([0: A for P, 1: B for Q, 2: C for R, 3: D for S, 4: E for T, 5: F for U, 6: G for V]);

@@ -58,23 +58,6 @@ impl Query {
         Self::new("objects", resource, json!(key))
     }
 
-    /// Requests the emitted values whose key starts with `key`.
-    pub(crate) fn collected(collection: &str, key: Value) -> Self {
-        Self::new("collected", collection, key)
-    }
-
-    pub(crate) fn first(collection: &str, key: Value) -> Self {
-        Self::new("first", collection, key)
-    }
-
-    pub(crate) fn count(collection: &str, key: Value) -> Self {
-        Self::new("count", collection, key)
-    }
-
-    pub(crate) fn keys(collection: &str, key: Value) -> Self {
-        Self::new("keys", collection, key)
-    }
-
     pub(crate) fn setting(name: &str) -> Self {
         Self::new("setting", name, json!([]))
     }

@@ -1,10 +1,18 @@
-//! How the plugin `gateway-api` requests the effect of RoutePolicies from the plugin `routes`.
+//! The types with which a route of Gateway API requests the effect of its RoutePolicies.
 
 use route_model::{Filters, Match, Policy, Target};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-use crate::translation::{Query, Result, Translation};
+use crate::translation::{Collection, Query, Result, Translation};
+
+/// The policies that target an object, by namespace, kind in lower case, name and section. A template emits them.
+pub(crate) const TARGETS: Collection<(String, String, String, String), Attached> =
+    Collection::new("_route-policy-targets");
+
+/// The section names of each served object that uses a policy, by namespace, policy, kind and name.
+pub(crate) const USERS: Collection<(String, String, String, String), Vec<String>> =
+    Collection::new("_route-policy-users");
 
 /// The limit for the policies that have the same target and section. Each is compared with all others.
 pub(crate) const MAX_POLICIES: usize = 16;
@@ -33,7 +41,7 @@ pub(crate) struct Level {
     pub(crate) misplaced: Vec<Attached>,
 }
 
-/// The input of the filter `haptic_policy_target`.
+/// The input of `policies::target::apply`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct PolicyRequest {
     /// The policies of the route's parents, the outermost first.
@@ -74,7 +82,7 @@ pub(crate) struct Service {
     pub(crate) port: Value,
 }
 
-/// The result of that filter.
+/// The result of a [`PolicyRequest`].
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Effect {
@@ -123,7 +131,7 @@ pub(crate) fn attached(
     kind: &str,
     name: &str,
 ) -> Result<Vec<Attached>> {
-    translation.get(Query::collected("_route-policy-targets", json!([namespace, kind.to_ascii_lowercase(), name])))
+    TARGETS.all(translation, (namespace, kind.to_ascii_lowercase(), name))
 }
 
 /// Records that haptic serves an object to which a policy refers, and the names of the object's sections.
@@ -133,7 +141,8 @@ pub(crate) fn report_use(
     [namespace, kind, name]: [&str; 3],
     sections: &[&str],
 ) {
-    translation.emit("_route-policy-users", json!([namespace, policy, kind, name]), json!(sections));
+    let sections: Vec<_> = sections.iter().map(|section| (*section).to_owned()).collect();
+    USERS.emit(translation, (namespace, policy, kind, name), &sections);
 }
 
 impl Level {

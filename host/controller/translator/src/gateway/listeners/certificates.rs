@@ -1,20 +1,23 @@
 //! The certificates of listeners, and the names that each one serves.
 
-use crate::translation::{Certificate, Query, Reason, Result, Translation};
+use crate::translation::{Certificate, Collection, Query, Reason, Result, Translation};
 use route_model::text;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::{ListenerReport, ObjectListeners};
 use crate::gateway::{
     certificates::check_key_pair,
     conditions::Problem,
-    objects::Listener,
+    objects::{Listener, ListenerMode},
     permissions::{Referrer, with_wildcards},
     ports::GatewayPort,
     sharing::publish_certificates,
     tenants,
 };
+
+/// The paths of default certificates, by Gateway, port, mode and rank: 0 without a host name, 1 with a wildcard.
+const DEFAULT_CERTIFICATES: Collection<(String, u64, ListenerMode, u64), String> =
+    Collection::new("gateway-default-certificates");
 
 /// The number of names that one entry of a crt-list can exclude.
 pub(crate) const MAX_EXCLUSIONS: usize = 100;
@@ -138,8 +141,8 @@ impl ObjectListeners<'_> {
             }
             // A wildcard in a crt-list covers one label, so deeper names depend on the default certificate.
             if index == 0 && (host.is_empty() || host.starts_with("*.")) {
-                let key = json!([self.id, listener.port, mode, u8::from(!host.is_empty())]);
-                translation.emit("gateway-default-certificates", key, json!(path));
+                let key = (self.id, &listener.port, mode, u8::from(!host.is_empty()));
+                DEFAULT_CERTIFICATES.emit(translation, key, path);
             }
         }
         Ok(())

@@ -1,11 +1,11 @@
 //! The validation of one listener, apart from its certificates.
 
-use crate::translation::{Finding, Query, Reason, Result, Translation};
+use crate::translation::{Finding, Reason, Result, Translation};
 use serde_json::json;
 
 use super::{ListenerReport, ObjectListeners};
 use crate::gateway::{
-    claims::{MINIMUM_TLS_VERSION, wider_hosts},
+    claims::{MINIMUM_TLS_VERSION, WIDER_NAMES, wider_hosts},
     conditions::Problem,
     objects::{Listener, ListenerMode, ProtocolFamily},
     permissions::{covers, is_name},
@@ -127,8 +127,7 @@ impl ObjectListeners<'_> {
 
     /// Returns whether the Gateway or a ListenerSet has a wider or a narrower host name on the listener's port.
     fn overlaps_other_object(&self, translation: &mut Translation, listener: &Listener) -> Result<bool> {
-        let narrower = Query::first("_gateway-wider-listeners", json!([self.id, listener.port, listener.hostname]));
-        let mut overlaps = !translation.value(narrower).is_null();
+        let mut overlaps = WIDER_NAMES.contains(translation, (self.id, &listener.port, &listener.hostname));
         for wider in wider_hosts(&listener.hostname) {
             overlaps |= self.find_owner(translation, listener, &wider)?.is_some();
         }

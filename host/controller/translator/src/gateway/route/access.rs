@@ -6,11 +6,16 @@ use crate::translation::{
     to_text,
 };
 use route_model::{AddressAction as Verdict, Policy, regex};
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::{Route, parents::Attachment, problems::RouteProblems};
-use crate::{annotations::restricting::suggests_restriction, gateway::rule::RouteKind};
+use crate::{
+    annotations::{
+        defaults::{DEFAULT_ACCESS, DefaultAccess},
+        restricting::suggests_restriction,
+    },
+    gateway::rule::RouteKind,
+};
 
 /// The names of the annotations that a route reads.
 const OWN_ANNOTATIONS: [&str; 3] = ["default-auth", CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION];
@@ -21,17 +26,6 @@ pub(super) struct RouteAccess {
     pub(super) defaults: [Policy; 2],
     pub(super) has_default_checks: bool,
     pub(super) is_closed: bool,
-}
-
-/// A value of the collection `default-access`.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct DefaultAccess {
-    closed: bool,
-    /// Whether the URL of the authentication server has `$host`.
-    needs_host: bool,
-    has_checks: bool,
-    policy: Policy,
 }
 
 /// Returns the annotation keys that restrict access.
@@ -55,9 +49,9 @@ impl Route<'_> {
         let closes = self.settings.unenforced_access_control != "serve";
         let is_http = self.rule_kind() != RouteKind::Stream;
         let default_auth = self.metadata.annotation("haptic.rs/default-auth").map(to_text).unwrap_or_default();
-        let exempt = self.default_access(translation, false);
+        let mut exempt = self.default_access(translation, false)?.policy;
         let mut default = self.default_access(translation, !default_auth.eq_ignore_ascii_case("false"))?;
-        let mut exempt = exempt?.policy;
+
         if default.closed && is_http && closes {
             // The operator must fix the default, so the route itself stays accepted.
             let policy = Policy { addresses: vec![(Verdict::Deny, "all".to_owned())], ..Policy::default() };
@@ -111,9 +105,7 @@ impl Route<'_> {
         if !self.settings.has_defaults {
             return Ok(DefaultAccess::default());
         }
-        let found: Option<DefaultAccess> =
-            translation.get(Query::first("default-access", json!([with_auth.to_string()])))?;
-        let Some(default) = found else {
+        let Some(default) = DEFAULT_ACCESS.first(translation, (with_auth.to_string(),))? else {
             // The unit that reads the default has failed.
             let given: Map<String, Value> = translation.get(Query::setting("default_annotations"))?;
             let closed = !restrictions(&given).is_empty();

@@ -1,16 +1,23 @@
 //! The references of a route to its backends. Routes share a backend if it has the same key.
 
-use crate::translation::{Query, Reason, Result, Translation, to_text};
+use crate::translation::{Collection, Query, Reason, Result, Translation, to_text};
 use route_model::text;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Route, RouteScope};
 use crate::gateway::{
     conditions::Problem,
     objects::{Reference, items, read},
     permissions::Referrer,
+    policies::{BackendTlsPolicy, TLS_POLICIES, TLS_POLICY_USERS},
     rule::RouteKind,
 };
+
+/// A namespace, a Service, a port, a protocol, the Secret of a client certificate, the retries and a backend name.
+type BackendKey = (String, String, u64, String, String, String, String);
+
+/// The settings in which each requested backend differs from a plain one, or `true` if there are none.
+const BACKENDS: Collection<BackendKey, Value> = Collection::new("gateway-backends");
 
 const APP_PROTOCOLS: [&str; 10] = ["http", "https", "http2", "h2c", "ws", "wss", "grpc", "grpcs", "grpc-web", "tcp"];
 
@@ -28,7 +35,7 @@ impl RouteScope<'_> {
         let service = &reference.name;
         let context = self.group.first().map(|attachment| &attachment.context);
         let has_policy = context.is_some_and(|context| context.protocol != "tcp")
-            && !items(&translation.value(Query::keys("gateway-policies", json!([namespace, service])))).is_empty();
+            && !TLS_POLICIES.keys(translation, (namespace, service))?.is_empty();
         let port_name = match self.route.check_backend_reference(translation, &reference, namespace) {
             Ok(name) => name,
             Err(problem) => return Ok((None, Some(problem))),
@@ -43,26 +50,18 @@ impl RouteScope<'_> {
             let settings = variant.as_ref().map(Value::to_string).unwrap_or_default();
             name.extend([":", &text::digest(&format!("{} {retry}{settings}", context.client), 24)]);
         }
-        let key = json!([namespace, service, reference.port, context.protocol, context.client, retry, name]);
-        translation.emit("gateway-backends", key, variant.unwrap_or(true.into()));
+        let key = (namespace, service, &reference.port, context.protocol, &context.client, retry, &name);
+        BACKENDS.emit(translation, key, &variant.unwrap_or(true.into()));
         self.used.backends.insert(name.clone());
         if !has_policy {
             return Ok((Some(name), None));
         }
         for attachment in self.group {
-            translation.emit("gateway-policy-users", json!([namespace, service, attachment.gateway]), true.into());
+            TLS_POLICY_USERS.insert(translation, (namespace, service, &attachment.gateway));
         }
-        Ok((Some(name), find_invalid_policy(translation, namespace, service, &port_name)))
+        let policy = BackendTlsPolicy::for_port(translation, namespace, service, &port_name)?;
+        Ok((Some(name), policy.and_then(|policy| policy.backend_problem(namespace))))
     }
-}
-
-/// Returns why the BackendTLSPolicy of a Service port is invalid. The backend of such a port has no servers.
-fn find_invalid_policy(translation: &mut Translation, namespace: &str, service: &str, port: &str) -> Option<Problem> {
-    let policies = [port, ""]
-        .map(|section| translation.value(Query::first("gateway-policies", json!([namespace, service, section]))));
-    let policy = policies.into_iter().find(|policy| !policy.is_null())?;
-    let Problem(reason, message) = crate::translation::parse(&policy["problem"]).ok()?;
-    Some(Problem(reason, format!("BackendTLSPolicy {namespace}/{} is invalid: {message}", to_text(&policy["name"]))))
 }
 
 impl Route<'_> {

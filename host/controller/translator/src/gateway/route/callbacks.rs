@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::translation::{
-    Finding, Query, Translation,
+    Collection, Finding, Translation,
     callbacks::{self, match_length},
     policies::Effect,
 };
 use route_model::Match;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::{Route, RouteScope, neighbours::Comparison};
 use crate::gateway::permissions::with_wildcards;
 
-const COVERED: &str = "_gateway-covered-callbacks";
+/// The set of the redirect paths that a route with their login matches, by listener, login and host.
+const COVERED: Collection<(String, String, String), bool> = Collection::new("_gateway-covered-callbacks");
 
 /// The redirect path of a login on one host.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -42,14 +42,14 @@ impl Callback {
     pub(super) fn problem(&self, translation: &mut Translation) -> Option<Finding> {
         let Self { listener, login, host, path, .. } = self;
         // The hosts of a route without host names are unknown, so a match on any host of the listener counts.
-        let keys: Vec<_> = if host.is_empty() {
-            vec![json!([listener, login])]
+        let is_covered = if host.is_empty() {
+            COVERED.contains(translation, (listener, login))
         } else {
-            with_wildcards(host).chain([String::new()]).map(|name| json!([listener, login, name])).collect()
+            with_wildcards(host)
+                .chain([String::new()])
+                .any(|name| COVERED.contains(translation, (listener, login, name)))
         };
-        keys.into_iter()
-            .all(|key| translation.value(Query::first(COVERED, key)).is_null())
-            .then(|| callbacks::uncovered(path))
+        (!is_covered).then(|| callbacks::uncovered(path))
     }
 }
 
@@ -63,7 +63,7 @@ impl Route<'_> {
     ) {
         for (callback, length) in callbacks {
             if let Some(length) = length {
-                translation.emit(COVERED, json!([callback.listener, callback.login, callback.host]), true.into());
+                COVERED.insert(translation, (&callback.listener, &callback.login, &callback.host));
                 if callback.is_own {
                     let Callback { listener, login, host, path, .. } = callback;
                     let callback = callbacks::Callback { login, listener: Some(listener), host, path };

@@ -1,14 +1,20 @@
 //! The findings about a route that depend on other routes.
 
-use crate::translation::{Detail, Finding, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Detail, Finding, Reason, Result, Translation, parse};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::{Route, callbacks::Callback, parents::Attachment, patterns::Pattern};
 use crate::gateway::{objects::GatewayInput, permissions::with_wildcards, rule::RouteKind};
 
-/// The collection of [`Comparison`]s by route.
-const COMPARISONS: &str = "_gateway-guarded-patterns";
+/// The resource, namespace and name of a route.
+type RouteKey = (String, String, String);
+
+/// The parts of each route that must be compared with other routes.
+const COMPARISONS: Collection<RouteKey, Comparison> = Collection::new("_gateway-guarded-patterns");
+
+/// The set of the routes that may have findings.
+const REPORTED_ROUTES: Collection<RouteKey, bool> = Collection::new("_gateway-reported-routes");
+
 const MAX_FINDINGS: usize = 8;
 
 /// A part of a route that must be compared with other routes.
@@ -22,10 +28,11 @@ pub(super) enum Comparison {
 /// Emits the key of a route, which is the unit's item, if the route may have findings. The next stage then reads only
 /// those routes.
 pub(crate) fn compare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let comparisons: Vec<Comparison> = translation.get(Query::collected(COMPARISONS, input.item.clone()))?;
+    let route: RouteKey = parse(&input.item)?;
+    let comparisons = COMPARISONS.all(translation, &route)?;
     let has_login = comparisons.iter().any(|comparison| matches!(comparison, Comparison::CoveredCallback(_)));
-    if has_login || !findings(translation, input.item.clone())?.is_empty() {
-        translation.emit("_gateway-reported-routes", input.item, true.into());
+    if has_login || !findings(translation, &route)?.is_empty() {
+        REPORTED_ROUTES.insert(translation, route);
     }
     Ok(())
 }
@@ -33,15 +40,15 @@ pub(crate) fn compare(translation: &mut Translation, input: GatewayInput) -> Res
 pub(crate) fn report(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let kind = input.item["kind"].as_str().unwrap_or_default();
-    for finding in findings(translation, neighbour_key(kind, &metadata.namespace, &metadata.name))? {
+    for finding in findings(translation, &neighbour_key(kind, &metadata.namespace, &metadata.name))? {
         translation.warn(&finding);
     }
     Ok(())
 }
 
-fn findings(translation: &mut Translation, route: Value) -> Result<Vec<Finding>> {
+fn findings(translation: &mut Translation, route: &RouteKey) -> Result<Vec<Finding>> {
     let mut findings = Vec::<Finding>::new();
-    for comparison in translation.get::<Vec<Comparison>>(Query::collected(COMPARISONS, route))? {
+    for comparison in COMPARISONS.all(translation, route)? {
         let found = match comparison {
             Comparison::Pattern(pattern) => pattern.conflicts(translation)?,
             Comparison::Callback(callback) => callback.problem(translation).into_iter().collect(),
@@ -56,14 +63,14 @@ fn findings(translation: &mut Translation, route: Value) -> Result<Vec<Finding>>
     Ok(findings)
 }
 
-fn neighbour_key(kind: &str, namespace: &str, name: &str) -> Value {
-    json!([format!("{}s", kind.to_ascii_lowercase()), namespace, name])
+fn neighbour_key(kind: &str, namespace: &str, name: &str) -> RouteKey {
+    (format!("{}s", kind.to_ascii_lowercase()), namespace.to_owned(), name.to_owned())
 }
 
 impl Route<'_> {
     pub(super) fn request_comparison(&self, translation: &mut Translation, comparison: &Comparison) {
         let key = neighbour_key(self.kind, &self.metadata.namespace, &self.metadata.name);
-        translation.emit(COMPARISONS, key, json!(comparison));
+        COMPARISONS.emit(translation, key, comparison);
     }
 
     /// Reports the route while a failed object of its namespace closes one of its hosts or listeners.

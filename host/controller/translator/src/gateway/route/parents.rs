@@ -1,15 +1,16 @@
 //! The listeners that a route attaches to.
 
 use crate::translation::{
-    Finding, Phase, Query, Reason, Result, Stop, Translation, distinct,
+    Finding, Phase, Reason, Result, Stop, Translation, distinct,
     policies::{Level, attached},
 };
 use serde_json::{Map, Value, json};
 
 use super::{Route, policies::gateway_policy_level};
 use crate::gateway::{
+    claims::HOST_CLAIMS,
     conditions::{ACCEPTED, Problem},
-    listeners::{ParentListener, RouteParent},
+    listeners::{PARENTS, ParentListener, RouteParent},
     objects::{GROUP, ListenerMode, ProtocolFamily, Reference, read},
     permissions::{admits, covers, is_name, with_wildcards},
     rule::{ListenerPort, RouteKind},
@@ -140,9 +141,8 @@ impl Route<'_> {
     }
 
     fn parent(&self, translation: &mut Translation, reference: &Reference) -> Result<Option<RouteParent>> {
-        let key =
-            json!([reference.kind_or("Gateway"), reference.namespace_or(&self.metadata.namespace), reference.name]);
-        translation.get(Query::first("gateway-listeners", key))
+        let namespace = reference.namespace_or(&self.metadata.namespace);
+        PARENTS.first(translation, (reference.kind_or("Gateway"), namespace, &reference.name))
     }
 
     /// Returns the route's host names on a listener. The empty name stands for all of the listener's.
@@ -191,16 +191,14 @@ pub(super) fn find_unusable(translation: &mut Translation, parents: &mut [Parent
         let family = if attachment.mode == ListenerMode::Http { ProtocolFamily::Http } else { ProtocolFamily::Tls };
         let mut problem = (!attachment.is_valid).then(|| format!("listener {listener} is not valid; see its status"));
         for host in attachment.hosts.iter().filter(|host| covers(&attachment.listener_host, host) && !host.is_empty()) {
-            let narrower_names = with_wildcards(host).take_while(|name| *name != attachment.listener_host);
-            let claim = |name: &str| Query::count("gateway-host-claims", json!([gateway, port, family, name]));
-            let claimed: Vec<_> =
-                narrower_names.filter(|name| translation.value(claim(name)).as_u64() > Some(0)).collect();
+            let mut narrower_names = with_wildcards(host).take_while(|name| *name != attachment.listener_host);
+            let claimed = narrower_names.find(|name| HOST_CLAIMS.contains(translation, (gateway, port, family, name)));
             let is_attached_to = |name: &String| {
                 attachments.iter().any(|attachment| {
                     (&attachment.gateway, &attachment.port, &attachment.listener_host) == (gateway, port, name)
                 })
             };
-            if let Some(name) = claimed.first().filter(|name| !is_attached_to(name)) {
+            if let Some(name) = claimed.filter(|name| !is_attached_to(name)) {
                 let next_step = "attach the route to that listener";
                 problem = problem.or(Some(format!("the listener for {name} on port {port} takes {host}; {next_step}")));
             }

@@ -4,14 +4,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Finding, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Finding, Reason, Result, Translation};
 use route_model::{CLOSED_BACKEND, Match, PathType, Restrictions, Target, Winner, text};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{RouteScope, neighbours::Comparison};
 
-const PREFIXES: &str = "_gateway-guarded-prefixes";
+/// The prefixes with access control or a limit, by listener, host and path with a final slash.
+const PREFIXES: Collection<(String, String, String), Prefix> = Collection::new("_gateway-guarded-prefixes");
 
 #[derive(Serialize, Deserialize)]
 struct Prefix {
@@ -64,7 +65,7 @@ impl RouteScope<'_> {
             }
             for [listener, host] in listener_hosts.iter().filter(|_| !stem.is_empty() && !protection.is_empty()) {
                 let prefix = Prefix { route: self.name.clone(), protection: protection.clone() };
-                translation.emit(PREFIXES, json!([listener, host, format!("{stem}/")]), json!(prefix));
+                PREFIXES.emit(translation, (listener, host, format!("{stem}/")), &prefix);
             }
         }
     }
@@ -85,12 +86,11 @@ impl Pattern {
     pub(super) fn conflicts(&self, translation: &mut Translation) -> Result<Vec<Finding>> {
         let mut messages = Vec::new();
         for [listener, host] in &self.listener_hosts {
-            if translation.value(Query::first(PREFIXES, json!([listener, host])).field(&["route"])).is_null() {
+            if PREFIXES.first_field::<String>(translation, (listener, host), "route")?.is_none() {
                 continue;
             }
             for path in &self.prefixes {
-                let query = Query::collected(PREFIXES, json!([listener, host, path]));
-                let prefixes: Vec<Prefix> = translation.get(query)?;
+                let prefixes = PREFIXES.all(translation, (listener, host, path))?;
                 messages.extend(prefixes.iter().filter_map(|prefix| self.conflict_with(prefix, path)));
             }
         }

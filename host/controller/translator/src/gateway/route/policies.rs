@@ -1,4 +1,4 @@
-//! The RoutePolicies of a rule. The plugin `routes` computes their effect.
+//! The RoutePolicies of a rule. `policies::target` computes their effect.
 
 use crate::translation::{
     Query, Reason, Result, Translation,
@@ -6,13 +6,14 @@ use crate::translation::{
     to_text,
 };
 use route_model::{Match, Target};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::RouteScope;
 use crate::gateway::{
     conditions::Problem,
-    listeners::RouteParent,
+    listeners::{PARENTS, RouteParent},
     objects::{Reference, read},
+    ports::PORTS,
     rule::{CombinedFilters, RouteKind},
 };
 
@@ -21,7 +22,7 @@ pub(super) fn gateway_policy_level(translation: &mut Translation, namespace: &st
     let policies = attached(translation, namespace, "Gateway", name)?;
     let mut gateway: Option<RouteParent> = None;
     if policies.iter().any(|policy| !policy.section.is_empty()) {
-        gateway = translation.get(Query::first("gateway-listeners", json!(["Gateway", namespace, name])))?;
+        gateway = PARENTS.first(translation, ("Gateway", namespace, name))?;
     }
     Ok(gateway.map_or_else(|| Level::new(namespace, &policies, ""), |outer| outer.level(namespace, &policies, "")))
 }
@@ -127,12 +128,11 @@ impl RouteScope<'_> {
         if !certificates.any(|certificate| certificate.required) {
             return;
         }
-        let ports = self
-            .group
-            .iter()
-            .map(|attachment| Query::first("gateway-ports", json!([attachment.gateway, attachment.port])));
-        let modes: Vec<_> = ports.map(|port| translation.value(port.field(&["client_validation"]))).collect();
-        if !modes.is_empty() && modes.iter().all(Value::is_null) {
+        let validates_clients = self.group.iter().any(|attachment| {
+            let key = (&attachment.gateway, &attachment.port);
+            PORTS.find_field::<String>(translation, key, "client_validation").is_some()
+        });
+        if !self.group.is_empty() && !validates_clients {
             let listener = &self.group[0].listener;
             effect.limited.push(format!(
                 "any client on listener {listener}, because a RoutePolicy requires certificates that it does not validate; \

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Query, Result, Stop, Translation};
-use serde_json::{Value, json};
+use crate::translation::{Result, Stop, Translation};
+use serde_json::Value;
 
 use super::{Attachment, Route};
-use crate::gateway::objects::items;
+use crate::{gateway::objects::items, policies::POLICIES};
 
 /// The size limit. It fits two policies of the largest size on each of the 256 backends that Gateway API allows.
 const MAX_BYTES: usize = 8_000_000;
@@ -21,8 +21,8 @@ impl Route<'_> {
             return Ok(());
         }
         let mut bytes = 0_usize;
-        for (key, count) in uses {
-            let options = translation.value(Query::first("_route-policies", json!(key)).field(&["options"]));
+        for ([namespace, name], count) in uses {
+            let options: Value = POLICIES.find_field(translation, (namespace, name), "options").unwrap_or_default();
             bytes = bytes.saturating_add(options.to_string().len().saturating_mul(count));
         }
         if bytes <= MAX_BYTES {

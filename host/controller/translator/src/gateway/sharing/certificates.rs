@@ -1,33 +1,44 @@
 //! The certificates of shared listeners. A listener never replaces the certificate that an Ingress has for a host.
 
-use crate::translation::{Finding, Query, Reason, Result, Translation, distinct};
-use serde_json::{Value, json};
+use crate::translation::{Collection, Finding, Reason, Result, Translation, distinct};
 
 use super::{
     claims::{INGRESS_CERTIFICATES, INGRESS_CLAIMS, ROUTE_CLAIMS},
     holders::parent_wildcard,
 };
-use crate::gateway::{
-    listeners::{KeyPair, MAX_EXCLUSIONS, closest_certificates},
-    permissions::{covers, with_wildcards},
+use crate::{
+    gateway::{
+        listeners::{KeyPair, MAX_EXCLUSIONS, closest_certificates},
+        permissions::{covers, with_wildcards},
+    },
+    ingress::certificates::CA_HOSTS,
 };
+use serde::{Deserialize, Serialize};
 
-const LISTENER_CERTIFICATES: &str = "_gateway-shared-certificates";
-/// For a wildcard, the hosts that stay with the Ingresses and have their own certificates.
-const INGRESS_EXCLUSIONS: &str = "_gateway-kept-certificates";
-/// For a wildcard, the hosts that Gateways own, each with the path of its certificate.
-const GATEWAY_EXCLUSIONS: &str = "_gateway-moved-certificates";
+/// The certificates of each shared listener, by Gateway and host name.
+const LISTENER_CERTIFICATES: Collection<(String, String), Vec<KeyPair>> =
+    Collection::new("_gateway-shared-certificates");
+
+/// The hosts that stay with the Ingresses and have their own certificates, by wildcard.
+const INGRESS_EXCLUSIONS: Collection<(String,), String> = Collection::new("_gateway-kept-certificates");
+
+/// The hosts that Gateways own, by wildcard.
+const GATEWAY_EXCLUSIONS: Collection<(String,), MovedHost> = Collection::new("_gateway-moved-certificates");
+
+/// A host that a Gateway owns, and the path of its certificate.
+#[derive(Serialize, Deserialize)]
+struct MovedHost(String, String);
 
 pub(crate) fn publish_certificates(translation: &mut Translation, gateway: &str, host: &str, pairs: &[KeyPair]) {
-    translation.emit(LISTENER_CERTIFICATES, json!([gateway, host]), json!(pairs));
+    LISTENER_CERTIFICATES.emit(translation, (gateway, host), pairs);
 }
 
 /// Excludes a host that stays with the Ingresses from the wildcard certificates of listeners, if it has its own.
 pub(super) fn keep_certificate(translation: &mut Translation, name: &str) {
     if let Some(wildcard) = parent_wildcard(name)
-        && translation.value(Query::first(INGRESS_CERTIFICATES, json!([name]))) == true
+        && INGRESS_CERTIFICATES.contains(translation, (name,))
     {
-        translation.emit(INGRESS_EXCLUSIONS, json!([wildcard]), json!(name));
+        INGRESS_EXCLUSIONS.emit(translation, (wildcard,), name);
     }
 }
 
@@ -35,7 +46,7 @@ pub(super) fn keep_certificate(translation: &mut Translation, name: &str) {
 pub(super) fn keep_listener_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
     let Some(wildcard) = parent_wildcard(name) else { return Ok(()) };
     for pair in closest_certificates(&listener_certificates(translation, gateway, name)?, name) {
-        translation.emit(GATEWAY_EXCLUSIONS, json!([wildcard]), json!([name, pair.path]));
+        GATEWAY_EXCLUSIONS.emit(translation, (&wildcard,), &MovedHost(name.to_owned(), pair.path.clone()));
     }
     Ok(())
 }
@@ -71,13 +82,12 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
 /// Serves the listener's certificate for a name that the Ingresses own, if no Ingress has a certificate for it.
 pub(super) fn replace_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
     let names: Vec<_> = [name.to_owned()].into_iter().chain(parent_wildcard(name)).collect();
-    let has_own =
-        names.iter().any(|covered| translation.value(Query::first(INGRESS_CERTIFICATES, json!([covered]))) == true);
+    let has_own = names.iter().any(|covered| INGRESS_CERTIFICATES.contains(translation, (covered,)));
     // A host with a client CA may borrow the default certificate.
-    let with_ca: Vec<Value> = translation.get(Query::collected("ingress-ca-hosts", json!([names.last()])))?;
+    let with_ca = CA_HOSTS.all(translation, (names.last().map_or(name, String::as_str),))?;
     let pairs = listener_certificates(translation, gateway, name)?;
     let is_valid = pairs.iter().flat_map(KeyPair::names).any(|own| names.iter().any(|covered| covered == own));
-    if has_own || !is_valid || with_ca.iter().any(|tls| tls["host"] == name) {
+    if has_own || !is_valid || with_ca.iter().any(|ca_host| ca_host.host == name) {
         return Ok(());
     }
     serve_certificates(translation, gateway, name)
@@ -85,28 +95,33 @@ pub(super) fn replace_certificate(translation: &mut Translation, gateway: &str, 
 
 /// Returns the certificates of the most specific listener for a name.
 fn listener_certificates(translation: &mut Translation, gateway: &str, name: &str) -> Result<Vec<KeyPair>> {
-    let hosts = with_wildcards(name).chain([String::new()]);
-    let by_host = hosts.map(|host| {
-        translation.get::<Option<Vec<KeyPair>>>(Query::first(LISTENER_CERTIFICATES, json!([gateway, host])))
-    });
-    let by_host: Vec<_> = by_host.collect::<Result<_>>()?;
-    Ok(by_host.into_iter().flatten().next().unwrap_or_default())
+    for host in with_wildcards(name).chain([String::new()]) {
+        if let Some(pairs) = LISTENER_CERTIFICATES.first(translation, (gateway, host))? {
+            return Ok(pairs);
+        }
+    }
+
+    Ok(Vec::new())
 }
 
 /// Returns the filters for the hosts below a wildcard that have their own certificates. HAProxy prefers a wildcard's
 /// ECDSA certificate to a host's own RSA one, and would lose its client CA too.
 fn exclusions(translation: &mut Translation, wildcard: &str, pairs: &[KeyPair]) -> Result<Vec<String>> {
-    let with_ca: Vec<Value> = translation.get(Query::collected("ingress-ca-hosts", json!([wildcard])))?;
-    let kept: Vec<String> = translation.get(Query::collected(INGRESS_EXCLUSIONS, json!([wildcard])))?;
-    let moved: Vec<(String, String)> = translation.get(Query::collected(GATEWAY_EXCLUSIONS, json!([wildcard])))?;
-    let moved = moved.iter().filter(|(_, path)| pairs.iter().all(|pair| pair.path != *path)).map(|(host, _)| host);
+    let with_ca = CA_HOSTS.all(translation, (wildcard,))?;
+    let kept = INGRESS_EXCLUSIONS.all(translation, (wildcard,))?;
+    let moved = GATEWAY_EXCLUSIONS.all(translation, (wildcard,))?;
+
+    let moved = moved
+        .iter()
+        .filter(|MovedHost(_, path)| pairs.iter().all(|pair| pair.path != *path))
+        .map(|MovedHost(host, _)| host);
     let own = pairs
         .iter()
         .flat_map(KeyPair::names)
         .filter(|host| parent_wildcard(host).is_some_and(|parent| parent == wildcard));
     let hosts = with_ca
         .iter()
-        .filter_map(|tls| tls["host"].as_str())
+        .map(|ca_host| ca_host.host.as_str())
         .chain(kept.iter().chain(moved).map(String::as_str))
         .chain(own);
     let hosts = distinct(hosts.map(str::to_owned).collect());
@@ -124,8 +139,6 @@ fn exclusions(translation: &mut Translation, wildcard: &str, pairs: &[KeyPair]) 
 /// Returns whether any object claims `name`, or a wildcard for it that is narrower than `wildcard`.
 fn has_narrower_claim(translation: &mut Translation, wildcard: &str, name: &str) -> bool {
     with_wildcards(name).take_while(|narrower_name| narrower_name != wildcard).any(|narrower_name| {
-        [ROUTE_CLAIMS, INGRESS_CLAIMS]
-            .iter()
-            .any(|claims| !translation.value(Query::first(claims, json!([narrower_name]))).is_null())
+        ROUTE_CLAIMS.contains(translation, (&narrower_name,)) || INGRESS_CLAIMS.contains(translation, (&narrower_name,))
     })
 }

@@ -5,28 +5,46 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Finding, Metadata, Query, Reason, Result, Translation, policies::attached};
+use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation, policies::attached};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::moving::protect_paths;
-use crate::gateway::{
-    listeners::{ParentListener, RouteParent},
-    objects::{GROUP, GatewayInput, GatewaySettings, Reference, items, read},
-    permissions::{admits, with_wildcards},
-    tenants,
+use crate::{
+    gateway::{
+        listeners::{PARENTS, ParentListener, RouteParent},
+        objects::{GROUP, GatewayInput, GatewaySettings, Reference, items, read},
+        permissions::{admits, with_wildcards},
+        tenants,
+    },
+    ingress::owners::{self, Claim},
+    policies::RESTRICTS_ACCESS,
 };
 
-pub(super) const ROUTE_CLAIMS: &str = "_gateway-route-claims";
-/// The same claims, by name and namespace.
-pub(super) const TENANT_CLAIMS: &str = "_gateway-tenant-claims";
-/// The route claims on listeners whose RoutePolicies restrict access.
-pub(super) const PROTECTED_CLAIMS: &str = "_gateway-protected-claims";
-/// The claims of Ingresses. A key is a name followed by `any`, `protected`, `any/NAMESPACE` or `protected/NAMESPACE`.
-pub(super) const INGRESS_CLAIMS: &str = "_gateway-ingress-claims";
-/// The keys are the names for which an Ingress has a certificate.
-pub(super) const INGRESS_CERTIFICATES: &str = "_gateway-ingress-certificates";
+/// The claims of routes, by name.
+pub(super) const ROUTE_CLAIMS: Collection<(String,), HostClaim> = Collection::new("_gateway-route-claims");
+
+/// The claims of routes, by name and namespace.
+pub(super) const TENANT_CLAIMS: Collection<(String, String), HostClaim> = Collection::new("_gateway-tenant-claims");
+
+/// The claims of routes on listeners whose RoutePolicies restrict access, by name.
+pub(super) const PROTECTED_CLAIMS: Collection<(String,), HostClaim> = Collection::new("_gateway-protected-claims");
+
+/// The claims of Ingresses, by name and by `any`, `protected`, `any/NAMESPACE` or `protected/NAMESPACE`.
+pub(super) const INGRESS_CLAIMS: Collection<(String, String), HostClaim> = Collection::new("_gateway-ingress-claims");
+
+/// The set of the names for which an Ingress has a certificate.
+pub(super) const INGRESS_CERTIFICATES: Collection<(String,), bool> = Collection::new("_gateway-ingress-certificates");
+
+/// The names of each route on its shared parents, by `KIND NAMESPACE/NAME`.
+pub(super) const ROUTE_NAMES: Collection<(String,), Vec<ParentNames>> = Collection::new("_gateway-shared-routes");
+
+/// The names that each Ingress serves, by `NAMESPACE/NAME`.
+pub(super) const INGRESS_NAMES: Collection<(String,), Vec<String>> = Collection::new("_gateway-ingress-names");
+
+/// The names of Ingresses, by each wildcard that covers them.
+pub(super) const COVERED_HOSTS: Collection<(String,), String> = Collection::new("_gateway-covered-hosts");
 
 /// The claim of a route or an Ingress to a name on the shared ports.
 #[derive(Clone, Serialize, Deserialize)]
@@ -69,13 +87,13 @@ pub(crate) struct IngressInput {
 /// so that routes and Ingresses compete for a host.
 pub(crate) fn claim_for_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": false });
+    let claim = Claim::new(&metadata);
     for name in
         parent_names(translation, &input)?.iter().flat_map(|parent| &parent.names).filter(|name| !name.is_empty())
     {
-        translation.emit("ingress-host-claims", json!([claimed_host(name)]), claim.clone());
+        owners::CLAIMS.emit(translation, (claimed_host(name),), &claim);
         if name.starts_with('*') {
-            translation.emit("_ingress-domain-claims", json!([name, metadata.namespace]), claim.clone());
+            owners::DOMAIN_CLAIMS.emit(translation, (name, &metadata.namespace), &claim);
         }
     }
     Ok(())
@@ -97,19 +115,19 @@ pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput
         let created = metadata.created().to_owned();
         let gateway = Some(gateway.clone());
         let namespace = metadata.namespace.clone();
-        let claim = json!(HostClaim { object: object.clone(), namespace, created, gateway, is_protected: false });
+        let claim = HostClaim { object: object.clone(), namespace, created, gateway, is_protected: false };
         for name in &*names {
             if other_owning_namespace(translation, input.settings.untrusted_tenants, &metadata, name).is_none() {
-                translation.emit(ROUTE_CLAIMS, json!([name]), claim.clone());
-                translation.emit(TENANT_CLAIMS, json!([name, metadata.namespace]), claim.clone());
+                ROUTE_CLAIMS.emit(translation, (name,), &claim);
+                TENANT_CLAIMS.emit(translation, (name, &metadata.namespace), &claim);
                 if protected.contains(name) {
-                    translation.emit(PROTECTED_CLAIMS, json!([name]), claim.clone());
+                    PROTECTED_CLAIMS.emit(translation, (name,), &claim);
                 }
             }
         }
     }
     if !parents.is_empty() {
-        translation.emit("_gateway-shared-routes", json!([object]), json!(parents));
+        ROUTE_NAMES.emit(translation, (object,), &parents);
     }
     Ok(())
 }
@@ -121,27 +139,26 @@ pub(crate) fn claim_for_ingress(translation: &mut Translation, input: IngressInp
     names.retain(|name| other_owning_namespace(translation, untrusted_tenants, &metadata, name).is_none());
     let object = format!("Ingress {}", metadata.id());
     let created = metadata.created().to_owned();
-    let claim =
-        json!(HostClaim { object, namespace: metadata.namespace.clone(), created, gateway: None, is_protected });
+    let claim = HostClaim { object, namespace: metadata.namespace.clone(), created, gateway: None, is_protected };
     for name in &names {
-        translation.emit(INGRESS_CLAIMS, json!([name, "any"]), claim.clone());
-        translation.emit(INGRESS_CLAIMS, json!([name, format!("any/{}", metadata.namespace)]), claim.clone());
+        INGRESS_CLAIMS.emit(translation, (name, "any"), &claim);
+        INGRESS_CLAIMS.emit(translation, (name, format!("any/{}", metadata.namespace)), &claim);
         if is_protected {
             protect_paths(translation, name, &spec);
-            translation.emit(INGRESS_CLAIMS, json!([name, "protected"]), claim.clone());
-            translation.emit(INGRESS_CLAIMS, json!([name, format!("protected/{}", metadata.namespace)]), claim.clone());
+            INGRESS_CLAIMS.emit(translation, (name, "protected"), &claim);
+            INGRESS_CLAIMS.emit(translation, (name, format!("protected/{}", metadata.namespace)), &claim);
         }
         for wildcard in with_wildcards(name).filter(|wildcard| wildcard != name && !name.contains('/')) {
-            translation.emit("_gateway-covered-hosts", json!([wildcard]), json!(name));
+            COVERED_HOSTS.emit(translation, (wildcard,), name);
         }
     }
     names.remove("");
     for name in certified_names(&spec, &names) {
         if other_owning_namespace(translation, untrusted_tenants, &metadata, name).is_none() {
-            translation.emit(INGRESS_CERTIFICATES, json!([name]), true.into());
+            INGRESS_CERTIFICATES.insert(translation, (name,));
         }
     }
-    translation.emit("_gateway-ingress-names", json!([metadata.id()]), json!(names));
+    INGRESS_NAMES.emit(translation, (metadata.id(),), &Vec::from_iter(names));
     Ok(())
 }
 
@@ -152,9 +169,11 @@ pub(super) fn other_owning_namespace(
     metadata: &Metadata,
     name: &str,
 ) -> Option<String> {
-    let owner =
-        untrusted_tenants.then(|| translation.value(Query::first("ingress-host-owners", json!([claimed_host(name)]))));
-    owner?.as_str().filter(|owner| *owner != metadata.namespace).map(str::to_owned)
+    if !untrusted_tenants {
+        return None;
+    }
+
+    owners::OWNERS.find(translation, (claimed_host(name),)).filter(|owner| *owner != metadata.namespace)
 }
 
 /// Returns the names of a route on each parent that has shared listeners for it. The empty name stands for all hosts.
@@ -172,8 +191,8 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
         let Some(reference) = read::<Reference>("spec.parentRefs", given).ok().filter(Reference::is_gateway_api) else {
             continue;
         };
-        let key = json!([reference.kind_or("Gateway"), reference.namespace_or(&own), reference.name]);
-        let Some(parent) = translation.get::<Option<RouteParent>>(Query::first("gateway-listeners", key))? else {
+        let key = (reference.kind_or("Gateway"), reference.namespace_or(&own), &reference.name);
+        let Some(parent) = PARENTS.first(translation, key)? else {
             continue;
         };
         let mut names = BTreeSet::new();
@@ -222,16 +241,16 @@ fn has_access_control(
     let mut keys: Vec<_> = policies
         .iter()
         .filter(|policy| applies(&policy.section))
-        .map(|policy| json!([namespace, policy.name]))
+        .map(|policy| (namespace, policy.name.clone()))
         .collect();
     if let Some((namespace, name)) = parent.gateway.split_once('/').filter(|_| kind == "ListenerSet") {
         let policies = attached(translation, namespace, "Gateway", name)?;
         keys.extend(
-            policies.iter().filter(|policy| policy.section.is_empty()).map(|policy| json!([namespace, policy.name])),
+            policies.iter().filter(|policy| policy.section.is_empty()).map(|policy| (namespace, policy.name.clone())),
         );
     }
     // A policy whose unit has failed emits nothing, and closes its routes.
-    Ok(keys.into_iter().any(|key| translation.value(Query::first("_route-policy-restricts", key)) != false))
+    Ok(keys.into_iter().any(|key| RESTRICTS_ACCESS.find(translation, key) != Some(false)))
 }
 
 fn status_entry(given: &Value, settings: &GatewaySettings) -> Value {

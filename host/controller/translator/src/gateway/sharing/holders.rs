@@ -1,24 +1,29 @@
 //! Assigns each name on the shared ports to the Ingresses or to a Gateway, and reports conflicts on the losing objects.
 
-use crate::translation::{Detail, Finding, Metadata, Phase, Query, Reason, Result, Translation, parse};
+use crate::translation::{Collection, Detail, Finding, Metadata, Phase, Reason, Result, Translation, parse};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     certificates::{keep_certificate, keep_listener_certificate, serve_certificates},
     claims::{
-        HostClaim, INGRESS_CLAIMS, PROTECTED_CLAIMS, ParentNames, ROUTE_CLAIMS, TENANT_CLAIMS, claimed_names,
-        other_owning_namespace,
+        COVERED_HOSTS, HostClaim, INGRESS_CLAIMS, INGRESS_NAMES, PROTECTED_CLAIMS, ParentNames, ROUTE_CLAIMS,
+        ROUTE_NAMES, TENANT_CLAIMS, claimed_names, other_owning_namespace,
     },
     moving::{self, GatewayHost},
 };
-use crate::gateway::{
-    conditions::{Conditions, PROGRAMMED, Problem},
-    objects::GatewayInput,
-    permissions::with_wildcards,
+use crate::{
+    gateway::{
+        conditions::{Conditions, PROGRAMMED, Problem},
+        objects::GatewayInput,
+        permissions::with_wildcards,
+    },
+    ingress::owners::CLAIMED_HOSTS,
 };
 
-const HOST_OWNERS: &str = "_gateway-holders";
+/// The winning claim for each name that a route claims, by name.
+const HOST_OWNERS: Collection<(String,), HostClaim> = Collection::new("_gateway-holders");
+
 /// The value in the maps for a name that stays with the Ingresses.
 const INGRESSES: &str = "-";
 
@@ -33,11 +38,12 @@ pub(crate) struct HostOwnerEntry(&'static str, String, String);
 /// namespace wins even if it is newer, unless [`displaces_older_routes`] is true for it.
 pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (name,): (String,) = parse(&input.item)?;
-    let route: Option<HostClaim> = translation.get(Query::first(ROUTE_CLAIMS, json!([name])))?;
+    let Some(route) = ROUTE_CLAIMS.first(translation, (&name,))? else { return Ok(()) };
+
     let same_host_ingress = oldest_ingress_claim(translation, &name, "any")?;
     let wider = parent_wildcard(&name)
         .map_or(Ok(None), |wildcard| oldest_ingress_claim(translation, &wildcard, "protected"))?;
-    let Some(route) = route else { return Ok(()) };
+
     let protected = match oldest_ingress_claim(translation, &name, &format!("protected/{}", route.namespace))? {
         Some(claim) if !displaces_older_routes(translation, &name, &claim)? => Some(claim),
         _ => None,
@@ -48,18 +54,17 @@ pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput) ->
     if let Some(gateway) = &host_owner.gateway {
         keep_listener_certificate(translation, gateway, &name)?;
     }
-    translation.emit(HOST_OWNERS, json!([name]), json!(host_owner));
+    HOST_OWNERS.emit(translation, (name,), &host_owner);
     Ok(())
 }
 
 /// Returns whether an Ingress would take a name from an older route that is in another namespace, or on a listener
 /// whose RoutePolicies restrict access.
 fn displaces_older_routes(translation: &mut Translation, name: &str, ingress: &HostClaim) -> Result<bool> {
-    let mut claims =
-        Vec::from_iter(translation.get::<Option<HostClaim>>(Query::first(PROTECTED_CLAIMS, json!([name])))?);
-    let keys: Vec<Value> = translation.get(Query::keys(TENANT_CLAIMS, json!([name])))?;
-    for key in keys.into_iter().filter(|key| key[1] != *ingress.namespace) {
-        claims.extend(translation.get::<Option<HostClaim>>(Query::first(TENANT_CLAIMS, key))?);
+    let mut claims = Vec::from_iter(PROTECTED_CLAIMS.first(translation, (name,))?);
+    let keys = TENANT_CLAIMS.keys(translation, (name,))?;
+    for key in keys.into_iter().filter(|(_, namespace)| *namespace != ingress.namespace) {
+        claims.extend(TENANT_CLAIMS.first(translation, key)?);
     }
     Ok(claims.iter().any(|claim| claim.created < ingress.created))
 }
@@ -67,7 +72,7 @@ fn displaces_older_routes(translation: &mut Translation, name: &str, ingress: &H
 /// Returns the entries for the names that stay with an Ingress, and warns about those that a Gateway owns.
 pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostOwnerEntry>> {
     let metadata = input.metadata()?;
-    let mut names: Vec<String> = translation.get(Query::first("_gateway-ingress-names", json!([metadata.id()])))?;
+    let mut names = INGRESS_NAMES.first(translation, (metadata.id(),))?.unwrap_or_default();
     if input.settings.untrusted_tenants {
         names.extend(exposed_names(translation, &metadata, &names)?);
     }
@@ -87,8 +92,7 @@ pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput
 
 /// Returns the names that an Ingress owns without serving them, and that the wildcard of another namespace's route covers.
 fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[String]) -> Result<Vec<String>> {
-    let claimed: Vec<String> =
-        translation.get(Query::first("ingress-claimed-hosts", json!([metadata.namespace, metadata.name])))?;
+    let claimed = CLAIMED_HOSTS.first(translation, (&metadata.namespace, &metadata.name))?.unwrap_or_default();
     let mut exposed = Vec::new();
     for name in claimed
         .iter()
@@ -109,7 +113,7 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
 pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostOwnerEntry>> {
     let metadata = input.metadata()?;
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
-    let parents: Vec<ParentNames> = translation.get(Query::first("_gateway-shared-routes", json!([object])))?;
+    let parents = ROUTE_NAMES.first(translation, (object,))?.unwrap_or_default();
     let mut gateway_owned = Vec::new();
     let mut ingress_owned = Vec::new();
     for ParentNames { mut entry, gateway, names, takes_any_host, .. } in parents {
@@ -192,9 +196,9 @@ fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
                 .warn(&Finding::warning(Reason::RouteConflict, message, hint).with_detail(Detail::IngressOverlap));
         }
     }
-    let covered =
-        name.starts_with('*').then(|| translation.value(Query::first("_gateway-covered-hosts", json!([name]))));
-    if let Some(host) = covered.as_ref().and_then(|host| host.as_str()) {
+    if name.starts_with('*')
+        && let Some(host) = COVERED_HOSTS.first(translation, (name,))?
+    {
         let message = format!("the hosts of Ingresses under {name}, such as {host}, stay with them");
         translation.warn(
             &Finding::warning(Reason::RouteConflict, message, "remove a host from its Ingress to move it")
@@ -207,13 +211,13 @@ fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
 /// Returns the claim that owns a name. If a route has a wildcard for the name on a listener with access control, a
 /// newer Ingress cannot take the name from it.
 fn find_host_owner(translation: &mut Translation, name: &str) -> Result<Option<HostClaim>> {
-    let host_owner: Option<HostClaim> = translation.get(Query::first(HOST_OWNERS, json!([name])))?;
+    let host_owner = HOST_OWNERS.first(translation, (&name,))?;
     if name.contains('/') || host_owner.as_ref().is_some_and(|host_owner| host_owner.gateway.is_some()) {
         return Ok(host_owner);
     }
     let mut routes = Vec::new();
     for (wildcard, _) in gateway_owned_names(translation, name)? {
-        routes.extend(translation.get::<Option<HostClaim>>(Query::first(PROTECTED_CLAIMS, json!([wildcard])))?);
+        routes.extend(PROTECTED_CLAIMS.first(translation, (wildcard,))?);
     }
     let Some(route) = routes.into_iter().min_by(|one, other| one.created.cmp(&other.created)) else {
         return Ok(host_owner);
@@ -229,7 +233,7 @@ fn find_host_owner(translation: &mut Translation, name: &str) -> Result<Option<H
 fn gateway_owned_names(translation: &mut Translation, name: &str) -> Result<Vec<(String, HostClaim)>> {
     let mut holders = Vec::new();
     for name in with_wildcards(name) {
-        let host_owner: Option<HostClaim> = translation.get(Query::first(HOST_OWNERS, json!([name])))?;
+        let host_owner = HOST_OWNERS.first(translation, (&name,))?;
         holders
             .extend(host_owner.filter(|host_owner| host_owner.gateway.is_some()).map(|host_owner| (name, host_owner)));
     }
@@ -238,7 +242,7 @@ fn gateway_owned_names(translation: &mut Translation, name: &str) -> Result<Vec<
 
 /// Returns the claim of the oldest Ingress with a name. `which` is the second part of a key of [`INGRESS_CLAIMS`].
 fn oldest_ingress_claim(translation: &mut Translation, name: &str, which: &str) -> Result<Option<HostClaim>> {
-    translation.get(Query::first(INGRESS_CLAIMS, json!([name, which])))
+    INGRESS_CLAIMS.first(translation, (name, which))
 }
 
 /// Returns the wildcard with which an Ingress covers a host.

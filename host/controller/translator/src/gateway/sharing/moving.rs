@@ -6,14 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::translation::{Metadata, Query, Result, Translation};
+use crate::translation::{Collection, Metadata, Result, Translation};
 use route_model::{CLOSED_BACKEND, MOVED_BACKEND, Match, PathType, Subject, Target, pattern, regex};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
     certificates::replace_certificate,
-    claims::{HostClaim, INGRESS_CLAIMS, TENANT_CLAIMS},
+    claims::{INGRESS_CLAIMS, TENANT_CLAIMS},
     holders::parent_wildcard,
 };
 use crate::gateway::{
@@ -21,16 +21,21 @@ use crate::gateway::{
     rule::{RouteKind, parse_matches},
 };
 
-/// The rules of each route on a shared Gateway.
-const RULES: &str = "_gateway-shared-rules";
-/// For each route, by kind, namespace and name: its hosts that the Ingresses still own.
-const MOVING_ROUTES: &str = "_gateway-moving-routes";
-/// The keys are a name, a Gateway and a match that has access control.
-const GUARDED_MATCHES: &str = "_gateway-guarded-matches";
+/// The rules of each route on a shared Gateway, by kind, namespace and name.
+const RULES: Collection<(String, String, String), SharedRule> = Collection::new("_gateway-shared-rules");
+
+/// The hosts of each route that the Ingresses still own, by kind, namespace and name.
+const MOVING_ROUTES: Collection<(String, String, String), Vec<GatewayHost>> = Collection::new("_gateway-moving-routes");
+
+/// The set of the matches with access control, by name, Gateway and [`match_key`].
+const GUARDED_MATCHES: Collection<(String, String, String), bool> = Collection::new("_gateway-guarded-matches");
+
 /// The unconditional matches with access control of their own, by name, Gateway and literal start.
-const PROTECTED_ROUTE_PATHS: &str = "_gateway-protected-route-paths";
-/// For a name, the paths of each Ingress with access control.
-const PROTECTED_INGRESS_PATHS: &str = "_gateway-protected-ingress-paths";
+const PROTECTED_ROUTE_PATHS: Collection<(String, String, String), Match> =
+    Collection::new("_gateway-protected-route-paths");
+
+/// The paths of each Ingress with access control, by name.
+const PROTECTED_INGRESS_PATHS: Collection<(String,), Vec<Match>> = Collection::new("_gateway-protected-ingress-paths");
 
 /// A host name of a route, and the Gateway on which the route has it. The empty name stands for all hosts.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -71,7 +76,7 @@ pub(super) fn protect_paths(translation: &mut Translation, name: &str, spec: &Va
     let paths = rules.iter().filter(|rule| is_alias || has_name(rule)).flat_map(|rule| items(&rule["http"]["paths"]));
     let mut matches: Vec<_> = paths.map(ingress_match).collect();
     matches.extend(spec["defaultBackend"].is_object().then(Match::default));
-    translation.emit(PROTECTED_INGRESS_PATHS, json!([name]), json!(matches));
+    PROTECTED_INGRESS_PATHS.emit(translation, (name,), &matches);
 }
 
 /// Returns the match of an Ingress's path. `ImplementationSpecific` gets its widest meaning, a pattern.
@@ -107,14 +112,13 @@ pub(super) fn publish_moving_hosts(
         let GatewayHost { name, gateway } = host;
         let has_ingress = host.has_ingress(translation, &metadata.namespace);
         for MovedPath { matching, unconditional, .. } in paths.iter().filter(|path| path.is_guarded) {
-            translation.emit(GUARDED_MATCHES, json!([name, gateway, match_key(matching)]), true.into());
+            GUARDED_MATCHES.insert(translation, (name, gateway, match_key(matching)));
             if has_ingress && *unconditional == Some(RuleAccess::Own) {
-                let key = json!([name, gateway, literal_start(&matching.path)]);
-                translation.emit(PROTECTED_ROUTE_PATHS, key, json!(matching));
+                PROTECTED_ROUTE_PATHS.emit(translation, (name, gateway, literal_start(&matching.path)), matching);
             }
         }
     }
-    translation.emit(MOVING_ROUTES, route_key(input, &metadata), json!(hosts));
+    MOVING_ROUTES.emit(translation, route_key(input, &metadata), &hosts);
     Ok(())
 }
 
@@ -122,7 +126,7 @@ pub(super) fn publish_moving_hosts(
 pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<Vec<Value>> {
     let metadata = input.metadata()?;
     let kind = input.kind.as_deref().unwrap_or_default();
-    let hosts: Vec<GatewayHost> = translation.get(Query::first(MOVING_ROUTES, route_key(&input, &metadata)))?;
+    let hosts = MOVING_ROUTES.first(translation, route_key(&input, &metadata))?.unwrap_or_default();
     let paths = paths(translation, &input, &metadata)?;
     let mut routes = Vec::new();
     for host in &hosts {
@@ -139,8 +143,8 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
                 continue;
             }
             // Only the oldest route with this match gets the entry, so `guard` is set if any of the routes protects it.
-            let key = json!([host.name, host.gateway, match_key(matching)]);
-            let target = json!({ "backend": MOVED_BACKEND, "guard": has_key(translation, GUARDED_MATCHES, key) });
+            let key = (&host.name, &host.gateway, match_key(matching));
+            let target = json!({ "backend": MOVED_BACKEND, "guard": GUARDED_MATCHES.contains(translation, key) });
             let mut claimed = matching.lookup().claims();
             claimed.retain(|claim| !claims.insert(claim.clone()));
             routes.push(json!({
@@ -157,7 +161,7 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
 
 /// Returns the distinct paths of a route. If its rules have not been translated, all paths count as protected.
 fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadata) -> Result<Vec<MovedPath>> {
-    let mut rules: Vec<SharedRule> = translation.get(Query::collected(RULES, route_key(input, metadata)))?;
+    let mut rules = RULES.all(translation, route_key(input, metadata))?;
     if rules.is_empty() {
         let kind = if input.kind.as_deref() == Some("GRPCRoute") { RouteKind::Grpc } else { RouteKind::Http };
         let matches = items(&input.item["spec"]["rules"]).iter().flat_map(|rule| parse_matches(rule, kind));
@@ -228,12 +232,8 @@ fn match_key(matching: &Match) -> String {
     format!("{:?}:{}:{path}", matching.kind, matching.ignore_case)
 }
 
-fn route_key(input: &GatewayInput, metadata: &Metadata) -> Value {
-    json!([input.kind, metadata.namespace, metadata.name])
-}
-
-fn has_key(translation: &mut Translation, collection: &str, key: Value) -> bool {
-    !translation.value(Query::first(collection, key)).is_null()
+fn route_key<'a>(input: &'a GatewayInput, metadata: &'a Metadata) -> (&'a str, &'a str, &'a str) {
+    (input.kind.as_deref().unwrap_or_default(), &metadata.namespace, &metadata.name)
 }
 
 // === impl SharedRule ===
@@ -259,7 +259,7 @@ impl SharedRule {
     }
 
     pub(crate) fn publish(&self, translation: &mut Translation, kind: &str, route: &Metadata) {
-        translation.emit(RULES, json!([kind, route.namespace, route.name]), json!(self));
+        RULES.emit(translation, (kind, &route.namespace, &route.name), self);
     }
 }
 
@@ -276,9 +276,9 @@ impl GatewayHost {
             return Ok(true);
         }
         let owned_name = self.ingress_owned_name(translation);
-        for key in translation.get::<Vec<Value>>(Query::keys(TENANT_CLAIMS, json!([owned_name])))? {
-            if self.has_ingress(translation, key[1].as_str().unwrap_or_default()) {
-                let claim: Option<HostClaim> = translation.get(Query::first(TENANT_CLAIMS, key))?;
+        for (name, tenant) in TENANT_CLAIMS.keys(translation, (owned_name,))? {
+            if self.has_ingress(translation, &tenant) {
+                let claim = TENANT_CLAIMS.first(translation, (name, tenant))?;
                 if claim.is_some_and(|claim| claim.gateway.as_ref() == Some(&self.gateway)) {
                     return Ok(true);
                 }
@@ -290,25 +290,24 @@ impl GatewayHost {
     /// Returns the name under which the Ingresses own this host: the host itself if one claims it, or else its
     /// wildcard.
     fn ingress_owned_name(&self, translation: &mut Translation) -> String {
-        let is_named = has_key(translation, INGRESS_CLAIMS, json!([self.name, "any"]));
+        let is_named = INGRESS_CLAIMS.contains(translation, (&self.name, "any"));
         parent_wildcard(&self.name).filter(|_| !is_named).unwrap_or_else(|| self.name.clone())
     }
 
     fn has_ingress(&self, translation: &mut Translation, namespace: &str) -> bool {
-        let key = json!([self.ingress_owned_name(translation), format!("any/{namespace}")]);
-        has_key(translation, INGRESS_CLAIMS, key)
+        let name = self.ingress_owned_name(translation);
+        INGRESS_CLAIMS.contains(translation, (name, format!("any/{namespace}")))
     }
 
     /// Returns whether an unprotected match could take requests from a protected path of an Ingress. Paths that a
     /// protected route already covers do not count.
     fn bypasses_access_control(&self, translation: &mut Translation, matching: &Match) -> Result<bool> {
-        // The loops do not return early, so that a single run of the filter requests all the lookups that it needs.
         let own = literal_start(&matching.path);
-        let mut is_ended = false;
+
         for name in [self.name.clone()].into_iter().chain(parent_wildcard(&self.name)) {
             // A pattern can win over a longer path, and every path of a host wins over those of its wildcard.
             let takes_longer = matching.has_pattern() || name != self.name;
-            let paths: Vec<Vec<Match>> = translation.get(Query::collected(PROTECTED_INGRESS_PATHS, json!([name])))?;
+            let paths = PROTECTED_INGRESS_PATHS.all(translation, (&name,))?;
             for ingress in paths.iter().flatten() {
                 let start = literal_start(&ingress.path);
                 if !(own.starts_with(&start) || takes_longer && start.starts_with(&own)) {
@@ -321,11 +320,12 @@ impl GatewayHost {
                         .is_some_and(|rest| !(rest.is_empty() || rest.starts_with('/') || ingress.path.ends_with('/')));
                 let replaces =
                     |route: &Match| covers(route, ingress) && !(is_outside_segment && route.kind == PathType::Prefix);
-                let key = json!([name, self.gateway, start]);
-                let routes: Vec<Match> = translation.get(Query::collected(PROTECTED_ROUTE_PATHS, key))?;
-                is_ended |= !routes.iter().any(replaces);
+                let routes = PROTECTED_ROUTE_PATHS.all(translation, (&name, &self.gateway, start))?;
+                if !routes.iter().any(replaces) {
+                    return Ok(true);
+                }
             }
         }
-        Ok(is_ended)
+        Ok(false)
     }
 }

@@ -4,10 +4,10 @@
 //! before any listener is programmed. A wildcard listener is rejected entirely if it covers a name to which another
 //! namespace has a better claim.
 
-use crate::translation::{Metadata, Query, Result, Translation, parse};
-use serde_json::{Value, json};
+use crate::translation::{Collection, Metadata, Result, Translation, parse};
+use serde_json::Value;
 
-use super::{ClaimPhase, GatewayClaims, NEXT_STEP, NamespaceClaim, is_tenant, wider_wildcards};
+use super::{ClaimPhase, GatewayClaims, NEXT_STEP, NamespaceClaim, OwnedName, is_tenant, wider_wildcards};
 use crate::gateway::{
     claims::ListenerOwner,
     listeners::{ParentListener, RouteParent},
@@ -15,14 +15,17 @@ use crate::gateway::{
     permissions::{admits, with_wildcards},
 };
 
-/// For each Gateway that is shared or allows ListenerSets, the namespaces that can add ListenerSets.
-const GATEWAYS: &str = "_gateway-early-gateways";
+/// The unvalidated `allowedListeners.namespaces` of each Gateway that is shared or allows ListenerSets, by Gateway.
+const GATEWAYS: Collection<(String,), Value> = Collection::new("_gateway-early-gateways");
+
 /// The claims of tenants' listeners, by Gateway, wildcard and namespace.
-const WILDCARDS: &str = "_gateway-set-wildcards";
-/// For the same keys, the names that the wildcard would take, each with its owner.
-const COVERED_HOSTS: &str = "_gateway-set-takings";
-/// For a Gateway, a port and a wildcard, the hosts directly below it that listeners of the Gateway's namespace have.
-const OWN_HOSTS: &str = "_gateway-own-hosts";
+const WILDCARDS: Collection<(String, String, String), NamespaceClaim> = Collection::new("_gateway-set-wildcards");
+
+/// The names that such a wildcard would take, by Gateway, wildcard, namespace and name.
+const COVERED_HOSTS: Collection<(String, String, String, String), OwnedName> = Collection::new("_gateway-set-takings");
+
+/// The hosts of the listeners in a Gateway's namespace, by Gateway, port as JSON and the wildcard directly above.
+const OWN_HOSTS: Collection<(String, String, String), String> = Collection::new("_gateway-own-hosts");
 
 /// Emits the listeners of a Gateway, or of a ListenerSet in its namespace, so that routes can claim names on them.
 pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInput) -> Result<()> {
@@ -37,7 +40,7 @@ pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInp
         if allowed["from"] == "None" && !input.settings.sharing.includes(&metadata.id()) {
             return Ok(());
         }
-        translation.emit(GATEWAYS, json!([metadata.id()]), allowed);
+        GATEWAYS.emit(translation, (metadata.id(),), &allowed);
         (metadata.id(), ListenerOwner::from_gateway(&metadata))
     };
     let listeners: Vec<_> =
@@ -45,14 +48,11 @@ pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInp
     for listener in &listeners {
         ClaimPhase::EARLY.for_gateway(&gateway).add_listener(translation, &metadata.namespace, listener);
         if let Some(wildcard) = wider_wildcards(&listener.host).next().filter(|_| !listener.host.starts_with('*')) {
-            translation.emit(OWN_HOSTS, json!([gateway, listener.port.to_string(), wildcard]), json!(listener.host));
+            OWN_HOSTS.emit(translation, (&gateway, listener.port.to_string(), wildcard), &listener.host);
         }
     }
-    translation.emit(
-        ClaimPhase::EARLY.parents,
-        owner.key(),
-        json!(RouteParent { gateway, client: String::new(), listeners }),
-    );
+    let parent = RouteParent { gateway, client: String::new(), listeners };
+    ClaimPhase::EARLY.parents.emit(translation, owner.key(), &parent);
     Ok(())
 }
 
@@ -76,8 +76,8 @@ pub(crate) fn claim_early_hosts(translation: &mut Translation, input: GatewayInp
         }
         if hostname.starts_with('*') {
             let claim = gateway_claims.new_claim(translation, &metadata, hostname)?;
-            translation.emit(WILDCARDS, json!([gateway, hostname, metadata.namespace]), json!(claim));
-            translation.emit(ClaimPhase::EARLY.names, json!([gateway, hostname]), true.into());
+            WILDCARDS.emit(translation, (&gateway, hostname, &metadata.namespace), &claim);
+            ClaimPhase::EARLY.names.insert(translation, (&gateway, hostname));
         } else {
             gateway_claims.claim(translation, &metadata, hostname)?;
         }
@@ -114,11 +114,8 @@ pub(crate) fn reject_covering_wildcards(translation: &mut Translation, input: Ga
             .filter(|wider_claim| wider_claim.namespace == *namespace)
             .min();
         if oldest.is_some_and(|oldest| winner < *oldest) {
-            translation.emit(
-                COVERED_HOSTS,
-                json!([gateway, wildcard, namespace, name]),
-                json!([name, winner.namespace]),
-            );
+            let covered = OwnedName(name.clone(), winner.namespace.clone());
+            COVERED_HOSTS.emit(translation, (&gateway, wildcard, namespace, &name), &covered);
         }
     }
     Ok(())
@@ -131,7 +128,7 @@ pub(crate) fn host_conflicts(
     namespace: &str,
     listeners: &[Listener],
 ) -> Result<Option<Vec<String>>> {
-    if translation.value(Query::first(GATEWAYS, json!([gateway]))).is_null() {
+    if !GATEWAYS.contains(translation, (gateway,)) {
         return Ok(None);
     }
     let gateway_claims = ClaimPhase::EARLY.for_gateway(gateway);
@@ -152,7 +149,7 @@ pub(crate) fn own_hosts(
     port: &Value,
     wildcard: &str,
 ) -> Result<Vec<String>> {
-    translation.get(Query::collected(OWN_HOSTS, json!([gateway, port.to_string(), wildcard])))
+    OWN_HOSTS.all(translation, (gateway, port.to_string(), wildcard))
 }
 
 /// Returns why a namespace cannot have a listener for a host name, or an empty string if it can.
@@ -165,7 +162,7 @@ fn host_conflict(
     if host.is_empty() {
         return Ok("the setting untrusted_tenants requires a host name outside the Gateway's namespace".to_owned());
     }
-    if let Some((name, owner)) = find_covered_host(translation, gateway_claims, host, namespace)? {
+    if let Some(OwnedName(name, owner)) = find_covered_host(translation, gateway_claims, host, namespace)? {
         return Ok(format!("{host} covers {name} of the namespace {owner}; {NEXT_STEP}"));
     }
     let mut claims = Vec::from_iter(gateway_claims.winning_claim(translation, host)?);
@@ -191,8 +188,8 @@ fn find_covered_host(
     gateway_claims: GatewayClaims<'_>,
     wildcard: &str,
     namespace: &str,
-) -> Result<Option<(String, String)>> {
-    translation.get(Query::first(COVERED_HOSTS, json!([gateway_claims.gateway, wildcard, namespace])))
+) -> Result<Option<OwnedName>> {
+    COVERED_HOSTS.first(translation, (gateway_claims.gateway, wildcard, namespace))
 }
 
 /// Returns the oldest claim of each namespace whose ListenerSets have a wildcard.
@@ -202,8 +199,8 @@ fn wildcard_claims(
     wildcard: &str,
 ) -> Result<Vec<NamespaceClaim>> {
     let mut claims = Vec::new();
-    for key in translation.get::<Vec<Value>>(Query::keys(WILDCARDS, json!([gateway_claims.gateway, wildcard])))? {
-        claims.extend(translation.get::<Option<NamespaceClaim>>(Query::first(WILDCARDS, key))?);
+    for key in WILDCARDS.keys(translation, (gateway_claims.gateway, wildcard))? {
+        claims.extend(WILDCARDS.first(translation, key)?);
     }
     Ok(claims)
 }
@@ -213,7 +210,7 @@ fn parent(translation: &mut Translation, metadata: &Metadata, spec: &GatewaySpec
     let reference = &spec.parent_ref;
     let own = &metadata.namespace;
     let gateway = format!("{}/{}", reference.namespace_or(own), reference.name);
-    let allowed = translation.value(Query::first(GATEWAYS, json!([gateway])));
+    let allowed = GATEWAYS.find(translation, (&gateway,))?;
     let is_gateway = reference.is_gateway_api() && reference.kind_or("Gateway") == "Gateway";
     (is_gateway && admits(translation, &allowed, reference.namespace_or(own), own)).then_some(gateway)
 }

@@ -2,20 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use crate::translation::{Finding, Query, Reason, Result, Translation, parse};
+use crate::translation::{Collection, Finding, Reason, Result, Translation, parse};
 use serde::Serialize;
-use serde_json::json;
 
-use super::{ClaimPhase, is_tenant, owner, wider_wildcards};
+use super::{ClaimPhase, OwnedName, is_tenant, owner, wider_wildcards};
 use crate::gateway::{
     listeners::ParentListener,
     objects::{GatewayInput, ListenerMode, or_default},
 };
 
-/// The keys are a Gateway, a wildcard or the empty name, a namespace, a listener, its mode, and 1 if it is shared.
-const WIDE_ROUTES: &str = "_gateway-wide-routes";
-/// For a Gateway and such a name, the narrower names of other namespaces, each with its owner.
-const WITHHELD: &str = "_gateway-withheld-names";
+/// The set of wide routes, by Gateway, wildcard or empty name, namespace, listener, its mode, and 1 if it is shared.
+const WIDE_ROUTES: Collection<(String, String, String, String, ListenerMode, u64), bool> =
+    Collection::new("_gateway-wide-routes");
+
+/// The names of other namespaces that a wide route does not get, by Gateway, wide name and narrower name.
+const WITHHELD: Collection<(String, String, String), OwnedName> = Collection::new("_gateway-withheld-names");
 
 /// A listener, and the target that ends the search for a name's route there.
 #[derive(Serialize)]
@@ -30,8 +31,8 @@ pub(super) fn publish_wide_route(
     namespace: &str,
 ) {
     if is_wide(name) {
-        let key = json!([gateway, name, namespace, listener.id, listener.mode, u8::from(listener.shared)]);
-        translation.emit(WIDE_ROUTES, key, true.into());
+        let key = (gateway, name, namespace, &listener.id, listener.mode, u8::from(listener.shared));
+        WIDE_ROUTES.insert(translation, key);
     }
 }
 
@@ -50,13 +51,12 @@ pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -
         {
             let own = owner(translation, &gateway, &name, is_shared)?;
             let Some((own, other)) = own.zip(owner(translation, &gateway, &wildcard, is_shared)?) else { continue };
-            let routes: Vec<(String, String, String, String, ListenerMode, u8)> =
-                translation.get(Query::keys(WIDE_ROUTES, json!([gateway, wildcard, other])))?;
-            for (.., listener, mode, _) in routes.into_iter().filter(|route| route.5 == u8::from(is_shared)) {
+            let routes = WIDE_ROUTES.keys(translation, (&gateway, &wildcard, &other))?;
+            for (.., listener, mode, _) in routes.into_iter().filter(|route| route.5 == u64::from(is_shared)) {
                 if seen.insert(listener.clone()) && other != own && is_tenant(&gateway, &other) {
                     let is_http = matches!(mode, ListenerMode::Http | ListenerMode::Https);
                     candidates.push(LastCandidate(listener, if is_http { "haptic-default||" } else { "none||" }));
-                    translation.emit(WITHHELD, json!([gateway, wildcard, name]), json!([name, own]));
+                    WITHHELD.emit(translation, (&gateway, &wildcard, &name), &OwnedName(name.clone(), own.clone()));
                 }
             }
         }
@@ -77,13 +77,12 @@ pub(super) fn check_wide_route(
         return Ok(true);
     }
     // If the unit that claims the route's names has failed, the hosts of other namespaces are not isolated from it.
-    if translation.value(Query::first(WIDE_ROUTES, json!([gateway, name, namespace, listener.id]))).is_null() {
+    if !WIDE_ROUTES.contains(translation, (gateway, name, namespace, &listener.id)) {
         let message = format!("host {} is skipped, because the route's names cannot be claimed", or_default(name, "*"));
         translation.warn(&Finding::error(Reason::RouteConflict, message, "use fewer host names and parents"));
         return Ok(false);
     }
-    let withheld: Option<(String, String)> = translation.get(Query::first(WITHHELD, json!([gateway, name])))?;
-    if let Some((host, owner)) = withheld {
+    if let Some(OwnedName(host, owner)) = WITHHELD.first(translation, (gateway, name))? {
         let message =
             format!("the route gets no requests for the hosts of other namespaces, such as {host} of {owner}");
         translation.warn(&Finding::warning(Reason::RouteConflict, message, "list the route's own hosts"));

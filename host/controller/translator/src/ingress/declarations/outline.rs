@@ -1,10 +1,11 @@
 //! The routes of an Ingress with their options, from which `haptic migrate convert` writes Gateway API objects.
 
-use crate::translation::{Query, Result, Translation};
+use crate::translation::{Result, Translation};
 use serde_json::{Value, json};
 
 use super::{admission::AppliedAnnotations, tls::Certificate};
 use crate::{
+    annotations::defaults::DEFAULT_OPTIONS,
     ingress::plan::Plan,
     options::{Options, option_role},
     policies::ingress_defaults,
@@ -18,7 +19,7 @@ pub(super) fn build(
     own: &Options,
     certificates: &[Certificate],
 ) -> Result<Value> {
-    let defaults: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
+    let defaults: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
     let route_defaults = ingress_defaults::all(translation)?;
     let used = plan.paths.iter().filter_map(|path| path.target.as_ref()?.options.as_ref()).chain([own]);
     let roles = used.flat_map(Options::names).filter_map(|name| Some((option_role(&name)?, name)));

@@ -1,11 +1,12 @@
 //! The per-host parts of a plan: aliases, catch-all routes, redirects and certificates.
 
-use crate::translation::{Query, Result, Translation};
+use crate::translation::{Result, Translation};
 use route_model::{PathType, Target, text};
 use serde_json::{Value, json};
 
 use super::{Planner, ScopedOptions};
 use crate::{
+    annotations::defaults::DEFAULT_OPTIONS,
     ingress::{certificates, guards, parent_wildcard, paths::IngressPath, plan::implicit, redirects},
     options::{HttpsRedirect, Options, is_on},
 };
@@ -63,9 +64,9 @@ impl Planner<'_> {
                 && let Some(index) =
                     self.target(translation, &host, &IngressPath::root("", &host, &Value::Null), main, resolved)?.index
             {
-                let default = Query::first("annotation-defaults", json!([])).field(&["fallback-service"]);
-                let is_default =
-                    |_: &String| translation.value(default).as_str() == main.options.fallback_service.as_deref();
+                let is_default = |_: &String| {
+                    DEFAULT_OPTIONS.find_field(translation, (), "fallback-service") == main.options.fallback_service
+                };
                 let backend = resolved.fallback.clone().filter(is_default).unwrap_or(target.backend);
                 target = Target { backend, ..self.annotated.targets[index].clone() };
             }
