@@ -76,6 +76,7 @@ pub(crate) fn decode<T: DeserializeOwned>(text: &str) -> std::result::Result<T, 
 }
 
 /// Returns JSON with the fields of each map in alphabetical order, so that equal values have the same text.
+#[cfg(test)]
 pub(crate) fn canonical(value: &Value) -> String {
     let mut sorted = value.clone();
     sorted.sort_all_objects();

@@ -6,7 +6,7 @@ use haptic_model::translation::Lookup;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{Result, Translation, canonical, parse, without_nulls};
+use super::{Result, Translation, parse, without_nulls};
 
 /// The kinds of lookups that only read, so that repeating them changes nothing.
 const READS: [&str; 8] = ["object", "objects", "collected", "first", "count", "keys", "setting", "setting-keys"];
@@ -94,7 +94,7 @@ impl Query {
 
     /// Declares a check of the request host. The result is the route model's check, or why there is none.
     pub(crate) fn check(definition: &Value) -> Self {
-        Self::new("check", "", json!([canonical(definition)]))
+        Self::new("check", "", json!([definition.to_string()]))
     }
 
     /// Requests the value of a YAML text. It is null after a finding about `field`.
