@@ -123,6 +123,16 @@ impl Spec {
         self.rules.iter().flatten()
     }
 
+    /// Counts the hosts of all TLS entries. An entry without hosts has those of all rules.
+    fn count_certificate_hosts(&self) -> usize {
+        let rules = self.rules().count();
+        let count = |tls: &Tls| match tls.hosts().count() {
+            0 => rules,
+            listed => listed,
+        };
+        self.tls.iter().flatten().map(count).sum()
+    }
+
     /// Returns each entry of `tls` with its hosts, which are those of the rules unless it lists any.
     fn certificates(&self) -> impl Iterator<Item = (&Tls, Vec<&str>)> {
         let rule_hosts = || self.hosts().filter(|host| !host.is_empty()).collect();

@@ -265,3 +265,26 @@ fn a_host_that_only_the_default_certificate_names_gets_no_entry() {
     assert_eq!(entries(&["other.wide.test"], &["own.test"]), json!([]));
     assert_eq!(entries(&names, &[])[0]["sni"], json!(names), "only an Ingress of ingress-nginx has subjects");
 }
+
+fn ingress_with(spec: Value) -> Translated {
+    let input = json!({
+        "metadata": { "namespace": "shop", "name": "web" }, "spec": spec, "normalize_paths": true,
+        "untrusted_tenants": true, "tls_passthrough": false, "needs_outline": false,
+    });
+    translate("haptic_ingress", &input, &json!({}))
+}
+
+#[test]
+fn tls_entries_without_hosts_pay_for_the_hosts_of_all_rules() {
+    let rules: Value = (0..2000).map(|index| json!({ "host": format!("h{index}.test") })).collect();
+    let with_entries =
+        |count| ingress_with(json!({ "rules": rules, "tls": vec![json!({ "secretName": "a" }); count] }));
+
+    assert!(with_entries(2).value.is_object());
+    assert!(with_entries(2000).value.is_null());
+}
+
+#[test]
+fn a_size_at_the_end_of_the_number_range_is_invalid() {
+    assert_eq!(values::size("34028236692093846346337460743176821145.55e1", values::Multiples::Binary), None);
+}

@@ -4,6 +4,7 @@ pub(crate) mod callbacks;
 mod calls;
 mod collection;
 mod finding;
+mod fuel;
 mod lookups;
 mod objects;
 pub(crate) mod policies;
@@ -19,6 +20,7 @@ use serde_json::Value;
 pub(crate) use calls::Phase;
 pub(crate) use collection::{Collection, KeyPart};
 pub(crate) use finding::{Detail, FIX_ANNOTATION, Finding, Reason, annotation_field};
+pub(crate) use fuel::copy_steps;
 pub(crate) use lookups::{Authority, Certificate, KeyPair, Query, Revocations};
 pub(crate) use objects::{Metadata, controller_key_name, to_text, without_nulls};
 

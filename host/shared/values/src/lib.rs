@@ -60,7 +60,7 @@ pub fn size(text: &str, multiples: Multiples) -> Option<u64> {
         }
     };
     let (bytes, has_remainder) = scale(number, factor).filter(|(_, has_remainder)| factor > 1 || !has_remainder)?;
-    u64::try_from(bytes + u128::from(has_remainder)).ok()
+    u64::try_from(bytes.checked_add(u128::from(has_remainder))?).ok()
 }
 
 /// Parses `true`, `on`, `yes` and their like.

@@ -15,6 +15,7 @@ use super::{
 use crate::options::{Fields, Options, positive};
 
 const MAX_CHARACTERS: usize = 32_768;
+const MAX_COMPILED_PATTERNS: usize = 256;
 /// The number of characters of a value that a finding quotes.
 const EXCERPT_CHARACTERS: usize = 200;
 /// The ends of the names of the options that refer to another object.
@@ -274,6 +275,11 @@ pub(super) fn matches_ascii(pattern: &str, text: &str) -> Option<bool> {
         static COMPILED: RefCell<BTreeMap<String, Option<Regex>>> = const { RefCell::new(BTreeMap::new()) };
     }
     COMPILED.with_borrow_mut(|compiled| {
+        // The patterns come from settings, and a thread outlives each configuration.
+        if compiled.len() > MAX_COMPILED_PATTERNS {
+            compiled.clear();
+        }
+
         let regex = compiled.entry(pattern.to_owned()).or_insert_with(|| Regex::new(pattern).ok());
         regex.as_ref().filter(|_| text.is_ascii()).map(|regex| regex.is_match(text))
     })

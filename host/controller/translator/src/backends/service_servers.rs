@@ -61,6 +61,7 @@ pub(crate) fn list(translation: &mut Translation, call: ServersCall) -> Result<V
         };
         endpoints = super::resolve(translation, input)?.servers;
     }
+    translation.spend_comparisons(endpoints.len(), endpoints.len() + drained.len())?;
     let mut servers = one_for_each_pod(endpoints);
     let options = shared_options(translation, options, servers.len());
     for server in &mut servers {

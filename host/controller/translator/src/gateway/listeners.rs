@@ -182,6 +182,8 @@ impl ParentListener {
 
 impl ObjectListeners<'_> {
     fn program(&self, translation: &mut Translation) -> Result<Vec<HostEntry>> {
+        translation.spend(self.all.len().saturating_pow(2))?;
+
         let mut checked = Vec::new();
         for (index, listener) in self.all.iter().enumerate() {
             let port: Option<GatewayPort> = match listener.family() {

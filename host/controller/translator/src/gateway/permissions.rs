@@ -79,7 +79,12 @@ pub(crate) fn covers(name: &str, other: &str) -> bool {
 
 /// Returns a host name and then the wildcards that cover it, the narrowest first.
 pub(crate) fn with_wildcards(name: &str) -> impl Iterator<Item = String> {
-    [name.to_owned()].into_iter().chain(name.match_indices('.').map(|(dot, _)| format!("*{}", &name[dot..])))
+    // No longer wildcard can be claimed, and all suffixes together grow with the square of the name's length.
+    const MAX_SUFFIX_BYTES: usize = 512;
+
+    let suffixes = name.match_indices('.').map(|(dot, _)| &name[dot..]);
+    let wildcards = suffixes.filter(|suffix| suffix.len() <= MAX_SUFFIX_BYTES).map(|suffix| format!("*{suffix}"));
+    [name.to_owned()].into_iter().chain(wildcards)
 }
 
 fn matches(term: &Value, label: Option<&Value>) -> bool {

@@ -118,6 +118,7 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
             None => groups.push(vec![attachment]),
         }
     }
+    translation.spend_copies(groups.len(), route.spec)?;
     route.check_policy_bytes(translation, &groups)?;
     // Without a listener, the rules are translated only for the status.
     for group in non_empty(groups).unwrap_or(vec![Vec::new()]) {
@@ -217,6 +218,8 @@ impl RouteScope<'_> {
                 let hint = "fix the match; until then the namespace's routes for these hosts are closed";
                 return Err(Stop::Failed(Finding::invalid(error.clone(), hint).at(format!("{field}.matches"))));
             }
+            let hosts: usize = self.group.iter().map(|attachment| attachment.hosts.len()).sum();
+            translation.spend_names(translated.matches.len().saturating_mul(hosts))?;
             problems.add(&field, &translated, self.is_closed());
             self.publish_shared(translation, &translated);
             let TranslatedRule { matches, targets: mut by_match, .. } = translated;

@@ -156,6 +156,15 @@ impl RuleTranslator<'_, '_, '_> {
         let RuleSettings { filters, retry, .. } = self.settings();
         let options = self.session_options();
         let shared = self.filters(&rule.filters, CombinedFilters { filters, options, ..CombinedFilters::default() })?;
+        // Each backend gets a copy of the rule's filters for each match.
+        let target_count = rule.backend_refs.len().saturating_mul(rule.matches.len());
+        self.translation.spend_names(target_count)?;
+        self.translation.spend_copies(target_count, &rule.filters)?;
+        if !shared.options.is_empty() {
+            // With session persistence, each target lists all backends.
+            self.translation.spend_names(rule.backend_refs.len().saturating_pow(2))?;
+        }
+
         let mut by_backend = Vec::new();
         for reference in &rule.backend_refs {
             let earlier_error = self.output.error.take();
@@ -218,6 +227,9 @@ impl RuleTranslator<'_, '_, '_> {
             self.scope.effect(self.translation, &self.rule.name, filtered, &self.output.matches, backend)?;
         self.output.is_restricted |= effect.is_restricted;
         self.output.has_access_control |= effect.is_restricted;
+        for _ in &effect.callbacks {
+            self.translation.spend_patterns(&self.output.matches)?;
+        }
         self.scope.add_callbacks(&effect, &self.output.matches);
         if let Some(problem) = &effect.closed {
             self.is_closed = true;

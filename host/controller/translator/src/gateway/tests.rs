@@ -127,3 +127,21 @@ fn a_gateway_keeps_its_pod_port_and_never_shares_it() {
     let ports = [("a/new:80", None), ("a/old:80", Some(9000)), ("a/copy:80", Some(9000))];
     assert_eq!(ports.map(|(name, current)| pool.assign(name, current)), [Some(9001), Some(9000), None]);
 }
+
+#[test]
+fn a_rule_pays_for_each_pair_of_a_match_and_a_backend() {
+    let with_size = |matches, backends| {
+        let matches = vec![json!({ "path": { "value": "/a" } }); matches];
+        let backends = vec![json!({ "name": "web", "port": 80 }); backends];
+        World::with_listener(json!({}))
+            .route("edge", json!({ "rules": [{ "matches": matches, "backendRefs": backends }] }))
+    };
+
+    assert!(with_size(64, 16).spent < 100_000);
+    assert!(with_size(2000, 2000).value.is_null());
+}
+
+#[test]
+fn a_long_name_has_a_limited_number_of_wildcards() {
+    assert!(super::permissions::with_wildcards(&"a.".repeat(100_000)).count() < 300);
+}

@@ -35,11 +35,12 @@ pub(super) struct CanaryPath {
 }
 
 /// Emits the paths of a canary, so that the main Ingresses of its namespace can read them.
-#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn publish_paths(
     translation: &mut Translation,
     CanaryInput { metadata, spec, summary }: CanaryInput,
 ) -> Result<()> {
+    translation.spend_copies(spec.iter().flat_map(Spec::paths).count(), &(&summary.options, &summary.protection))?;
+
     for (host, path) in spec.iter().flat_map(Spec::host_paths) {
         let Some(service) = ServiceRef::parse(&path.backend) else { continue };
         if summary.services.get(&service.name).is_some_and(|service| service.restricts) {

@@ -53,6 +53,11 @@ pub(crate) fn entries(
     CertificateInput { metadata, mut names, subjects, spec, extra_hosts }: CertificateInput,
 ) -> Result<Vec<CrtListEntry>> {
     let hosts = NamespaceHosts::for_namespace(&metadata.namespace);
+    if let Some(spec) = &spec {
+        let candidates = spec.count_certificate_hosts() + names.len() + subjects.len();
+        translation.spend_comparisons(spec.hosts().count() + extra_hosts.len(), candidates)?;
+    }
+
     let covered: Vec<_> = spec
         .iter()
         .flat_map(Spec::hosts)
@@ -147,6 +152,7 @@ pub(super) fn borrow(
     spec: &Spec,
     hosts: &[String],
 ) -> Result<Vec<BorrowedCertificate>> {
+    translation.spend_comparisons(hosts.len(), spec.count_certificate_hosts())?;
     let mut borrowed = Vec::new();
     let lacking: Vec<_> = hosts.iter().filter(|host| secret_for(spec, host).is_none()).collect();
     if lacking.is_empty() {
@@ -154,6 +160,7 @@ pub(super) fn borrow(
     }
     let others: Vec<Value> = translation.get(Query::objects("ingresses", &[namespace]).field(&["spec"]))?;
     let others: Vec<_> = others.iter().filter_map(Spec::parse).collect();
+    translation.spend_comparisons(lacking.len(), others.iter().map(Spec::count_certificate_hosts).sum())?;
     let default = translation.value(Query::setting("default_certificate"));
     let default = default_secret(&default);
     for host in lacking {

@@ -84,6 +84,8 @@ pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) 
         path_closer.close(translation, CloseCondition::Now)?;
         translation.warn(&closed_routes());
     }
+    translation.spend_names(spec.count_certificate_hosts())?;
+    translation.spend_copies(plan.paths.len(), &applied.backend)?;
     let certificates = tls::certificates(&path_closer, &applied, plan.annotated.as_ref());
     let outline = own.map(|own| outline::build(translation, &plan, &applied, &own, &certificates)).transpose()?;
     let extra_hosts =

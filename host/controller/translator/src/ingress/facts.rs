@@ -56,6 +56,7 @@ pub(super) fn publish(
     let mut hosts = spec.served_hosts();
     hosts.retain(|host| !host.is_empty());
     let aliases = options.host_aliases.as_deref().unwrap_or_default();
+    translation.spend_names(spec.count_certificate_hosts())?;
     let with_tls = spec.certificates().flat_map(|(_, hosts)| hosts).map(|host| (host, "tls"));
     for (host, kind) in hosts.iter().map(|host| (&**host, "rule")).chain(with_tls) {
         HOST_NAMES.insert(translation, (namespace, host, kind));
@@ -133,7 +134,10 @@ impl<'a> NamespaceHosts<'a> {
 
     pub(super) fn facts(&self, translation: &mut Translation, host: &str) -> Result<HostFacts> {
         match self.known.get(host) {
-            Some(facts) => Ok(facts.clone()),
+            Some(facts) => {
+                translation.spend_names(facts.0.len())?;
+                Ok(facts.clone())
+            }
             None => HOST_FACTS.all(translation, (self.namespace, host)).map(HostFacts),
         }
     }

@@ -57,6 +57,10 @@ pub(super) fn publish(
 }
 
 impl HostMarks {
+    pub(super) fn count(&self) -> usize {
+        self.0.iter().map(Vec::len).sum()
+    }
+
     pub(super) fn is_regex(&self, host: &str) -> bool {
         self.find(host, HostMark::Regex).is_some()
     }

@@ -45,7 +45,6 @@ pub(crate) struct Claim {
     has_default: bool,
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, options }: ClaimInput) -> Result<()> {
     let spec = spec.unwrap_or_default();
     let options = options.unwrap_or_default();
@@ -59,6 +58,7 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
     let mut names = [hosts.clone(), redirected.clone(), options.host_aliases.unwrap_or_default(), with_tls].concat();
     names.sort();
     names.dedup();
+    translation.spend_comparisons(names.len(), redirected.len() + hosts.len())?;
     for name in &names {
         let has_default = redirected.contains(name) || (serves_whole_hosts && hosts.contains(name));
         CLAIMS.emit(translation, (name,), &Claim { has_default, ..Claim::new(&metadata) });
@@ -128,6 +128,7 @@ pub(crate) fn remove_foreign_hosts(
         let rule_hosts =
             || rules.iter().map(|rule| rule["host"].clone()).filter(|host| !host.is_null() && host != "").collect();
         let mut names = non_empty(list(tls.get("hosts"))).unwrap_or_else(rule_hosts);
+        translation.spend_names(names.len())?;
         names.retain(is_own);
         if !names.is_empty() && tls.is_object() {
             tls["hosts"] = names.into();

@@ -156,6 +156,7 @@ impl IngressSummary {
         if services.is_empty() {
             return Ok(());
         }
+        translation.spend_copies(services.len(), &(&reader.annotations, &reader.defaults))?;
         let ingress_annotations = reader.annotations.clone();
         let keys = ingress_annotations.keys().chain(services.iter().flat_map(|(_, annotations)| annotations.keys()));
         let names: Vec<_> = keys.filter_map(|key| key.rsplit('/').next()).map(str::to_owned).collect();

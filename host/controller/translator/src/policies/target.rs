@@ -101,6 +101,7 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     layers.effect.cookie_domain = layers.own.resolved.checks.iter().find_map(|check| check.cookie_domain.clone());
     layers.mark_auth_endpoints(translation, &request);
     layers.add_backend(translation, &request)?;
+    translation.spend_copies(request.matches.len(), &(&layers.own.options, &layers.default))?;
     layers.add_targets(&request, &settings)?;
     Ok(layers.effect)
 }

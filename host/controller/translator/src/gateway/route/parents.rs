@@ -107,6 +107,8 @@ impl Route<'_> {
                 if !has_kind || !admits(translation, &listener.namespaces, reference.namespace_or(own), own) {
                     continue;
                 }
+                translation.spend_names(self.hostnames.len())?;
+                translation.spend_comparisons(1, attachments.len() + parent.listeners.len())?;
                 let hosts = self.hosts_on(translation, &parent, listener)?;
                 progress =
                     progress.max(if hosts.is_empty() { AttachProgress::Admitted } else { AttachProgress::Attached });

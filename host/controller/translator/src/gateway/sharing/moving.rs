@@ -321,6 +321,7 @@ impl GatewayHost {
                 let replaces =
                     |route: &Match| covers(route, ingress) && !(is_outside_segment && route.kind == PathType::Prefix);
                 let routes = PROTECTED_ROUTE_PATHS.all(translation, (&name, &self.gateway, start))?;
+                translation.spend_patterns(&routes)?;
                 if !routes.iter().any(replaces) {
                     return Ok(true);
                 }

@@ -106,6 +106,7 @@ impl IngressAnnotations {
         translation.revoke_failure_snippet();
 
         let mut is_closed = summary.closed || policies.closed;
+        translation.spend_comparisons(annotations.len(), summary.handled.len())?;
         let is_handled = |key: &String| {
             summary.handled.contains(key) || self.claimed.split_whitespace().any(|claimed| claimed == key)
         };

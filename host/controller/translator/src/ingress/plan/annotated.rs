@@ -35,6 +35,8 @@ struct ScopedOptions {
     written_lists: Options,
     /// `None` if the paths are closed.
     resolved: Option<ResolvedReferences>,
+    /// The price of building one target from these options.
+    copy_steps: usize,
 }
 
 struct Planner<'a> {
@@ -83,6 +85,7 @@ pub(super) fn translate(
         let resolved = references.resolve(translation, &scope.options, &names)?;
         if !resolved.is_closed && scope.store_lists(translation, references)? {
             scope.resolved = Some(ResolvedReferences { checks: checks.own.clone(), ..resolved });
+            scope.copy_steps = crate::translation::copy_steps(spec.paths().count() + own_hosts.len(), &scope.options);
         }
         Ok(())
     };
@@ -108,8 +111,15 @@ pub(super) fn translate(
         keeps_options: context.keeps_options,
         annotated: AnnotatedPlan::default(),
     };
+    let path_count = spec.paths().count() + planner.own_hosts.len();
+    let compared = planner.own_hosts.len() + context.marks.count() + spec.count_certificate_hosts();
+    translation.spend_comparisons(path_count, compared)?;
+
     let listed = paths::list(spec, Some(&main.options), &context.marks);
     let matches: Vec<_> = listed.iter().filter_map(|path| Some((path.host.as_deref()?, &path.matching))).collect();
+    if checks.own.iter().any(|check| check.callback.is_some()) {
+        translation.spend_patterns(matches.iter().map(|(_, matching)| *matching))?;
+    }
     checks.report_callbacks(translation, metadata, &matches);
     planner.add_roots(translation, &main, &listed)?;
     planner.add_redirects(translation, &main, &listed)?;
@@ -142,7 +152,7 @@ fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
 
 impl ScopedOptions {
     fn new(options: Options) -> Self {
-        Self { options, written_lists: Options::default(), resolved: None }
+        Self { options, written_lists: Options::default(), resolved: None, copy_steps: 0 }
     }
 
     /// Replaces address lists with references, once for all paths. Returns false after a finding if one is unusable.
@@ -171,6 +181,7 @@ impl Planner<'_> {
         mut path: IngressPath<'_>,
         scope: &ScopedOptions,
     ) -> Result<PlannedPath> {
+        translation.spend_names(self.aliases.len())?;
         let mut target = PathTarget::default();
         let mut names = Vec::new();
         if let Some(host) = path.host.clone() {
@@ -205,6 +216,12 @@ impl Planner<'_> {
         let namespace = self.hosts.namespace;
         let service = ServiceRef::parse(path.backend);
         let facts = self.hosts.facts(translation, host)?;
+        translation.spend(scope.copy_steps)?;
+        if self.keeps_options || facts.canary(&path.text).is_some() {
+            let lists = [&scope.written_lists.allow_list, &scope.written_lists.deny_list];
+            translation.spend(lists.into_iter().flatten().map(Vec::len).sum())?;
+        }
+
         let host_options = self.marks.apply(translation, host, &scope.options)?;
         let options = host_options.as_ref().unwrap_or(&scope.options);
         if is_on(options.server_block_closes) {
