@@ -65,9 +65,6 @@ fn cargo(directory: &Path, arguments: &[&str]) -> Result<String> {
 impl Package {
     /// Returns the names of this package's dependencies, excluding dev and build dependencies.
     pub fn normal_dependencies(&self) -> impl Iterator<Item = &str> {
-        self.dependencies
-            .iter()
-            .filter(|dependency| dependency.kind.is_none())
-            .map(|found| found.name.as_str())
+        self.dependencies.iter().filter(|dependency| dependency.kind.is_none()).map(|found| found.name.as_str())
     }
 }

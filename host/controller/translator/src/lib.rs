@@ -17,6 +17,7 @@ mod alternatives;
 mod annotations;
 mod backends;
 mod checks;
+mod closing;
 mod entries;
 mod gateway;
 mod ingress;

@@ -56,8 +56,7 @@ pub(crate) fn run<I: DeserializeOwned, O: Serialize>(
     host: &mut dyn TranslationHost,
 ) -> std::result::Result<String, TranslationError> {
     let input = decode(input).map_err(TranslationError::InvalidInput)?;
-    let mut translation =
-        Translation { host, results: HashMap::new(), findings: Vec::new(), option_fields: BTreeMap::new() };
+    let mut translation = Translation::new(host);
 
     match function(&mut translation, input) {
         Ok(value) => Ok(serde_json::to_string(&value).expect("the keys of all maps are strings")),
@@ -102,7 +101,11 @@ pub(crate) fn pair(first: &str, second: &str) -> [String; 2] {
 
 // === impl Translation ===
 
-impl Translation<'_> {
+impl<'a> Translation<'a> {
+    fn new(host: &'a mut dyn TranslationHost) -> Self {
+        Self { host, results: HashMap::new(), findings: Vec::new(), option_fields: BTreeMap::new() }
+    }
+
     /// Counts work against the unit's limit of 16 million steps. Call it before work that grows faster than the input,
     /// because only the size of inputs, lookups and declarations is counted otherwise.
     pub(crate) fn spend(&mut self, steps: usize) -> Result<()> {

@@ -8,7 +8,12 @@ use minijinja::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{filters::dig, macro_result, resources::Resources, snippet, values};
+use crate::{
+    filters::dig,
+    macro_result,
+    resources::{Haproxy, Resources},
+    snippet, values,
+};
 
 /// The fuel for a lookup, apart from the size of its result.
 const FUEL: u64 = 50;
@@ -35,6 +40,8 @@ impl Query {
             "first" => dig(&collected()?.get_item_by_index(0)?, path),
             "count" => collected()?.len().into(),
             "keys" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?,
+            "item" | "installation" => dig(&state.lookup(kind).unwrap_or_default(), path),
+            "haproxy" => Value::from_object(Haproxy).get_attr("version")?,
             "setting" => setting(state),
             "setting-keys" => setting(state).try_iter().into_iter().flatten().collect(),
             "hook" => snippet::hook(state, name, Kwargs::try_from(Value::UNDEFINED)?)?
@@ -57,8 +64,9 @@ impl Query {
     fn render(&self, state: &mut State) -> Result<Value, Error> {
         let Self(kind, name, key, _) = self;
         let template = state.env().get_template(&format!("_lookup-{kind}"))?;
+        let item = state.lookup("item").unwrap_or_default();
         macro_result::capture(|| {
-            let rendered = template.render_captured(context! { name => name.as_str(), key => key.clone() })?;
+            let rendered = template.render_captured(context! { name => name.as_str(), key => key.clone(), item })?;
             state.consume_fuel(rendered.state().fuel_levels().map_or(0, |(consumed, _)| consumed))?;
             Ok(rendered.output().into())
         })

@@ -2,13 +2,14 @@
 //! another step has failed.
 
 use crate::translation::{Finding, Reason, Result, Translation};
-use route_model::{CLOSED_BACKEND, Match, PathType, pattern, text};
+use route_model::{Match, PathType, text};
 use serde::Deserialize;
 
 use super::{
     Path, Spec,
     facts::{HostFacts, NamespaceHosts},
 };
+use crate::closing::{ClosedRequests, close_route, guard_all_spellings};
 use crate::{annotations::restricting::suggests_restriction, options::OptionMap};
 
 /// The number of paths that are closed one by one, counted for each name. It keeps the result within the output limit.
@@ -73,7 +74,7 @@ pub(crate) fn close_failed(
     FailedPath { namespace, hosts, path }: FailedPath,
 ) -> Result<()> {
     for host in &hosts {
-        close_prefix(translation, &namespace, host, &path);
+        close_route(translation, &namespace, ClosedRequests::Prefix { host, path: &path });
         guard_all_spellings(translation, host);
     }
     translation.warn(&closed_routes());
@@ -89,24 +90,6 @@ pub(super) fn has_restriction(annotations: &OptionMap, defaults: &OptionMap) -> 
 pub(super) fn closed_routes() -> Finding {
     let message = "routes are closed with 403, because their access control cannot be enforced";
     Finding::warning(Reason::RouteClosed, message, "fix the other findings of this Ingress")
-}
-
-/// Makes HAProxy apply the guards of a host to every spelling of their paths.
-pub(super) fn guard_all_spellings(translation: &mut Translation, host: &str) {
-    translation.guard_entry("decoded-hosts.map", or_any(host), "true");
-}
-
-/// Closes whatever a pattern or a string prefix may cover, within the namespace.
-fn close_prefix(translation: &mut Translation, namespace: &str, host: &str, path: &str) {
-    let literal = pattern::literal_prefix(path);
-    let prefix = if literal.starts_with('/') { text::word_prefix(&literal, "/_~-") } else { "/" };
-    let key = format!("{namespace}|{host}{}", &prefix[..prefix.len().min(256)]);
-    translation.guard_entry("closed-paths.map", &key.to_lowercase(), "true");
-    translation.guard_entry("closed-namespaces.map", namespace, "true");
-}
-
-fn or_any(host: &str) -> &str {
-    if host.is_empty() { "*" } else { host }
 }
 
 impl IngressPathCloser<'_> {
@@ -137,13 +120,13 @@ impl IngressPathCloser<'_> {
                 }
                 for path in rule.iter().flat_map(|rule| rule.paths()) {
                     if budget.next().is_none() {
-                        close_prefix(translation, hosts.namespace, host, "/");
+                        close_route(translation, hosts.namespace, ClosedRequests::Prefix { host, path: "/" });
                         break;
                     }
                     self.close_path(translation, host, path, has_patterns);
                 }
                 if spec.has_default_backend() {
-                    translation.guard_entry("host-default.map", or_any(host), CLOSED_BACKEND);
+                    close_route(translation, hosts.namespace, ClosedRequests::DefaultBackend { host });
                 }
             }
             Ok(())
@@ -160,14 +143,13 @@ impl IngressPathCloser<'_> {
         let text = text::encode_path(&path.text());
         let is_literal = text.len() <= 4096 && text::is_path(&text, "") && !text.contains(['$', '(', ')', '*', '+']);
         if !is_literal || (text != "/" && (has_patterns || path.path_type == "ImplementationSpecific")) {
-            close_prefix(translation, self.hosts.namespace, host, &text);
+            close_route(translation, self.hosts.namespace, ClosedRequests::Prefix { host, path: &text });
         }
         if is_literal {
             let kind = if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix };
-            let lookup = Match { kind, path: text, ..Match::default() }.lookup();
-            for (map, key) in if self.normalize_paths { lookup.normalized() } else { lookup }.keys() {
-                translation.guard_entry(map, &[host, &key].concat(), CLOSED_BACKEND);
-            }
+            let matching = &Match { kind, path: text, ..Match::default() };
+            let requests = ClosedRequests::Path { host, matching, normalize_paths: self.normalize_paths };
+            close_route(translation, self.hosts.namespace, requests);
         }
     }
 }

@@ -9,7 +9,19 @@ use serde_json::{Value, json};
 use super::{Result, Translation, parse, without_nulls};
 
 /// The kinds of lookups that only read, so that repeating them changes nothing.
-const READS: [&str; 8] = ["object", "objects", "collected", "first", "count", "keys", "setting", "setting-keys"];
+const READS: [&str; 11] = [
+    "item",
+    "haproxy",
+    "installation",
+    "object",
+    "objects",
+    "collected",
+    "first",
+    "count",
+    "keys",
+    "setting",
+    "setting-keys",
+];
 
 #[derive(Clone)]
 pub(crate) struct Query(Lookup);
@@ -56,6 +68,21 @@ impl Query {
     /// Requests the objects whose index starts with `key`.
     pub(crate) fn objects(resource: &str, key: &[&str]) -> Self {
         Self::new("objects", resource, json!(key))
+    }
+
+    /// Requests a field of the unit's item.
+    pub(crate) fn item(path: &[&str]) -> Self {
+        Self::new("item", "", json!([])).field(path)
+    }
+
+    /// Requests the major and the minor version of HAProxy.
+    pub(crate) fn haproxy_version() -> Self {
+        Self::new("haproxy", "", json!([]))
+    }
+
+    /// Requests a field of the template variable `installation`.
+    pub(crate) fn installation(field: &str) -> Self {
+        Self::new("installation", "", json!([])).field(&[field])
     }
 
     pub(crate) fn setting(name: &str) -> Self {

@@ -3,6 +3,7 @@
 use haptic_model::translation::{Aborted, Block, Lookup, TranslationError, TranslationHost, Translator as _};
 use serde_json::{Value, json};
 
+use super::Translation;
 use crate::BundledTranslator;
 
 /// The fuel of a unit in a render.
@@ -33,7 +34,7 @@ struct RecordingHost<'a> {
 
 /// Runs a function. `world` has the results of its lookups, by `KIND NAME KEY… FIELD…`.
 pub(crate) fn translate(function: &str, input: &Value, world: &Value) -> Translated {
-    let mut host = RecordingHost { world, translated: Translated::default(), blocks: Vec::new(), has_failed: false };
+    let mut host = RecordingHost::new(world);
     match BundledTranslator.run(function, &super::canonical(input), &mut host) {
         Ok(text) if !host.has_failed => host.translated.value = serde_json::from_str(&text).expect("JSON"),
         Ok(_) | Err(TranslationError::Aborted) => {}
@@ -42,9 +43,23 @@ pub(crate) fn translate(function: &str, input: &Value, world: &Value) -> Transla
     host.translated
 }
 
+/// Runs a step of a function in such a world.
+pub(crate) fn record(world: &Value, step: impl FnOnce(&mut Translation) -> super::Result<()>) -> Translated {
+    let mut host = RecordingHost::new(world);
+    let mut translation = Translation::new(&mut host);
+    if let Err(stop) = step(&mut translation) {
+        translation.stop(stop);
+    }
+    host.translated
+}
+
 // === impl RecordingHost ===
 
-impl RecordingHost<'_> {
+impl<'a> RecordingHost<'a> {
+    fn new(world: &'a Value) -> Self {
+        Self { world, translated: Translated::default(), blocks: Vec::new(), has_failed: false }
+    }
+
     fn check(&self) -> Result<(), Aborted> {
         if self.has_failed { Err(Aborted) } else { Ok(()) }
     }

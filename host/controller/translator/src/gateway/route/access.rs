@@ -9,6 +9,7 @@ use route_model::{AddressAction as Verdict, Policy, regex};
 use serde_json::{Map, Value, json};
 
 use super::{Route, parents::Attachment, problems::RouteProblems};
+use crate::closing::{ClosedRequests, close_route};
 use crate::{
     annotations::{
         defaults::{DEFAULT_ACCESS, DefaultAccess},
@@ -152,12 +153,14 @@ impl Route<'_> {
     /// Closes the namespace's routes for the route's hosts.
     fn close_hosts(&self, translation: &mut Translation, attachments: &[Attachment]) {
         let namespace = &self.metadata.namespace;
-        translation.guard_entry("closed-namespaces.map", namespace, "true");
         for Attachment { listener, hosts, .. } in attachments {
             for host in hosts {
-                let scope =
-                    if host.is_empty() || host.starts_with('*') { format!("{listener}|") } else { format!("{host}/") };
-                translation.guard_entry("closed-paths.map", &format!("{namespace}|{scope}").to_lowercase(), "true");
+                let requests = if host.is_empty() || host.starts_with('*') {
+                    ClosedRequests::Listener(listener)
+                } else {
+                    ClosedRequests::Prefix { host, path: "/" }
+                };
+                close_route(translation, namespace, requests);
             }
         }
     }

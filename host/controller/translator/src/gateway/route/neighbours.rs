@@ -4,6 +4,7 @@ use crate::translation::{Collection, Detail, Finding, Reason, Result, Translatio
 use serde::{Deserialize, Serialize};
 
 use super::{Route, callbacks::Callback, parents::Attachment, patterns::Pattern};
+use crate::closing;
 use crate::gateway::{objects::GatewayInput, permissions::with_wildcards, rule::RouteKind};
 
 /// The resource, namespace and name of a route.
@@ -77,16 +78,16 @@ impl Route<'_> {
     pub(super) fn report_closed_hosts(&self, translation: &mut Translation, attachments: &[Attachment]) {
         let mut scopes = Vec::new();
         for Attachment { listener, hosts, .. } in attachments.iter().filter(|_| self.rule_kind() != RouteKind::Stream) {
-            scopes.push(format!("{listener}|"));
+            scopes.push(closing::listener_scope(listener));
             for host in hosts.iter().filter(|host| !host.is_empty()) {
-                scopes.extend(with_wildcards(host).take(2).map(|name| name + "/"));
+                scopes.extend(with_wildcards(host).take(2).map(|name| closing::host_scope(&name, "/")));
             }
         }
-        let keys = scopes.iter().map(|scope| format!("{}|{scope}", self.metadata.namespace).to_lowercase());
+        let keys = scopes.iter().map(|scope| closing::closed_path_key(&self.metadata.namespace, scope));
         let message = "the route is closed with 403 on a host for which a route or Ingress of this namespace cannot \
                        enforce its access control";
         let finding = Finding::warning(Reason::RouteClosed, message, "fix the error of that object")
             .with_detail(Detail::ClosedByNeighbour);
-        translation.warn_while_entry(&finding, "closed-paths.map", &keys.collect());
+        translation.warn_while_entry(&finding, closing::CLOSED_PATHS_MAP, &keys.collect());
     }
 }

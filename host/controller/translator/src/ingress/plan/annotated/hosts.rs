@@ -1,5 +1,6 @@
 //! The per-host parts of a plan: aliases, catch-all routes, redirects and certificates.
 
+use crate::closing::guard_all_spellings;
 use crate::translation::{Result, Translation};
 use route_model::{PathType, Target, text};
 use serde_json::{Value, json};
@@ -110,7 +111,7 @@ impl Planner<'_> {
                 certificates::borrow(translation, self.hosts.namespace, self.spec, &self.own_hosts)?;
         }
         let hosts = self.own_hosts.iter().chain(&self.aliases).filter(|host| host.is_empty() || text::is_host(host));
-        hosts.filter(|_| self.is_protected).for_each(|host| guards::guard_all_spellings(translation, host));
+        hosts.filter(|_| self.is_protected).for_each(|host| guard_all_spellings(translation, host));
         Ok(())
     }
 
