@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use haptic_model::translation::{Aborted, Block, Lookup, TranslationError, TranslationHost, Translator};
+use haptic_model::translation::{Aborted, Action, Block, Lookup, TranslationError, TranslationHost, Translator};
 use haptic_translator::BundledTranslator;
 use serde_json::{Value, json};
 
@@ -10,7 +10,10 @@ const OPTIONS: [&str; 8] =
     ["auth-url", "mirror-url", "rewrite-target", "replace-prefix", "redirect", "app-root", "affinity-cookie", "hsts"];
 
 /// A unit that has one Gateway and every Service, and discards all declarations.
-struct Host;
+struct Host<'a> {
+    item: &'a Value,
+    options: &'a Value,
+}
 
 libfuzzer_sys::fuzz_target!(|input: (u8, u64, [&str; 4])| {
     let (choice, number, [host, path, kind, text]) = input;
@@ -21,16 +24,9 @@ libfuzzer_sys::fuzz_target!(|input: (u8, u64, [&str; 4])| {
     let spec = json!({ "rules": [{ "host": host, "http": { "paths": paths } }], "tls": [{ "secretName": text }] });
     let mut options = json!({ "use-regex": choice & 0x40 != 0, "like-nginx": choice & 0x80 != 0 });
     options[OPTIONS[usize::from(choice) % OPTIONS.len()]] = text.into();
-    let annotations = json!({
-        "own": {}, "defaults": {}, "summary": { "options": options }, "is_read": true, "claimed": "", "marks": [],
-        "settings": { "https_redirect": false, "public_https_port": 443, "hsts": "" },
-        "unenforced_access_control": "close", "haproxy": [3, 4],
-    });
-    let ingress = json!({
-        "metadata": metadata, "spec": spec, "facts": [[]], "annotations": annotations, "normalize_paths": true,
-        "untrusted_tenants": false, "tls_passthrough": false, "needs_outline": false,
-    });
-    run("haptic_ingress", &ingress);
+    let ingress = json!({ "metadata": metadata, "spec": spec });
+    run("haptic:ingress", &ingress, &options);
+    run("haptic:_ingress-closed", &ingress, &options);
 
     let rule = json!({
         "matches": [{ "path": { "type": kind, "value": path }, "headers": [{ "name": "a", "value": text }] }],
@@ -39,32 +35,35 @@ libfuzzer_sys::fuzz_target!(|input: (u8, u64, [&str; 4])| {
         "retry": { "attempts": number, "backoff": text },
     });
     let spec = json!({ "parentRefs": [{ "name": "main" }], "hostnames": [host], "rules": [rule] });
-    let settings = json!({
-        "namespace": "haptic", "controller": "haptic.rs/gateway", "untrusted_tenants": false,
-        "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
-    });
-    let http_route =
-        json!({ "item": { "metadata": metadata, "spec": spec }, "kind": "HTTPRoute", "settings": settings });
-    run("haptic_gateway_route", &http_route);
-    run("haptic_gateway_closed_route", &http_route);
+    let http_route = json!({ "kind": "HTTPRoute", "metadata": metadata, "spec": spec });
+    run("haptic:gateway-httproute", &http_route, &options);
+    run("haptic:_gateway-closed-route", &http_route, &options);
 
     let targets = json!([{ "backend": text, "weight": number }]);
     let route =
         json!({ "name": "shop/web", "hosts": [host], "match": { "type": kind, "path": path }, "targets": targets });
-    let encoder = json!({ "normalize_paths": true, "support": "policies" });
-    run("haptic_route", &json!({ "route": route, "checks": [], "on_error": "close", "encoder": encoder }));
+    run("haptic_route", &json!({ "route": route, "checks": [], "on_error": "close" }), &options);
 });
 
-fn run(function: &str, input: &Value) {
-    if let Err(TranslationError::InvalidInput(message)) = BundledTranslator.run(function, &input.to_string(), &mut Host)
-    {
+fn run(function: &str, item: &Value, options: &Value) {
+    let result = BundledTranslator.run(function, &item.to_string(), &mut Host { item, options });
+    if let Err(TranslationError::InvalidInput(message)) = result {
         panic!("the input of {function} has the wrong form: {message}");
     }
 }
 
-impl TranslationHost for Host {
+impl TranslationHost for Host<'_> {
     fn lookup(&mut self, lookup: &Lookup) -> Result<Value, Aborted> {
+        if lookup.kind == "item" {
+            return Ok(lookup.path.iter().fold(self.item, |value, field| &value[field]).clone());
+        }
+
         Ok(match lookup.name.as_str() {
+            "annotation_vocabularies" => json!(["haptic", "ingress-nginx"]),
+            "normalize_paths" => json!(true),
+            "ingress-options" if lookup.path.is_empty() => json!({ "options": self.options }),
+            "ingress-options" => json!(true),
+            "gateway-listeners" if lookup.kind == "count" => json!(1),
             "services" => json!({ "ports": [{ "port": 80 }] }),
             "gateway-listeners" => {
                 let listener = json!({
@@ -78,6 +77,10 @@ impl TranslationHost for Host {
     }
 
     fn call(&mut self, _: &str, _: Value, _: Value) -> Result<(), Aborted> {
+        Ok(())
+    }
+
+    fn perform(&mut self, _: Action<'_>) -> Result<(), Aborted> {
         Ok(())
     }
 

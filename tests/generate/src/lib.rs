@@ -16,6 +16,7 @@ mod native_table;
 pub mod outputs;
 pub mod pages;
 pub mod schema;
+mod stages;
 mod vocabulary;
 
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use similar::TextDiff;
 
-use crate::{Inputs, chart, engine_result, native_table, pages};
+use crate::{Inputs, chart, engine_result, native_table, pages, stages};
 
 /// A generated file.
 #[derive(Clone, Copy)]
@@ -19,9 +19,21 @@ pub struct Output {
 }
 
 /// The files in the order in which they are written. The chart's README is generated from its schema.
-const OUTPUTS: [Output; 12] = [
+const OUTPUTS: [Output; 15] = [
     Output { path: native_table::LIBRARY, generate: native_table::generate },
     Output { path: engine_result::SNIPPET, generate: |_| Ok(engine_result::generate()) },
+    Output {
+        path: "charts/library-sources/ingress/library.haptic.yaml",
+        generate: |inputs| stages::generate(inputs, "ingress"),
+    },
+    Output {
+        path: "charts/library-sources/annotation-routes/library.haptic.yaml",
+        generate: |inputs| stages::generate(inputs, "annotation-routes"),
+    },
+    Output {
+        path: "charts/library-sources/gateway/library.haptic.yaml",
+        generate: |inputs| stages::generate(inputs, "gateway"),
+    },
     Output { path: "docs/reference/annotations.md", generate: pages::annotations::generate },
     Output { path: "docs/reference/cli.md", generate: pages::cli::generate },
     Output { path: "docs/reference/crds.md", generate: pages::crds::generate },

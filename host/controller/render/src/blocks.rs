@@ -37,13 +37,23 @@ struct ProfileOptions {
     inherits_mode: bool,
     balance: Option<String>,
     hash_type: Option<String>,
-    caller: Option<Value>,
 }
 
 /// `{% call backend(name, from=…, mode=…, balance="roundrobin", hash_type=…) %}body{% endcall %}`
 pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<Value, Error> {
+    let caller = kwargs.get("caller")?;
+    declare_backend(state, name, &kwargs, |state| render_body(state, caller))
+}
+
+/// Declares a backend with the lines that `body` returns, and with the servers that it declares.
+pub(crate) fn declare_backend(
+    state: &mut State,
+    name: &str,
+    kwargs: &Kwargs,
+    body: impl FnOnce(&mut State) -> Result<String, Error>,
+) -> Result<Value, Error> {
     sink::name(name).map_err(Cause::unsafe_value)?;
-    let options = ProfileOptions::take(&kwargs)?;
+    let options = ProfileOptions::take(kwargs)?;
     try_with(|session| {
         if session.frame().backend.is_some() {
             return Err(Cause::usage("`backend` may not be used inside another `backend`"));
@@ -51,7 +61,7 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
         session.frame().backend = Some(OpenBackend::default());
         Ok(())
     })?;
-    let body = options.body(state);
+    let body = body(state);
     let mut open = with(|session| session.frame().backend.take())?.unwrap_or_default();
     open.servers.shrink_to_fit();
     let body = body?;
@@ -105,8 +115,9 @@ pub(crate) fn profile(state: &mut State, kwargs: Kwargs) -> Result<Value, Error>
     if purpose.as_ref().is_some_and(|purpose| purpose.contains(char::is_control)) {
         return Err(Cause::usage("the purpose of a profile must be one line").into());
     }
+    let caller = kwargs.get("caller")?;
     let options = ProfileOptions::take(&kwargs)?;
-    let body = options.body(state)?;
+    let body = render_body(state, caller)?;
     let lines = body_lines(&body);
     if let Some(line) = lines.iter().find(|line| !is_hoistable(line)) {
         return Err(Cause::usage(format!("`{line}` is not allowed in a profile")).into());
@@ -237,6 +248,13 @@ pub(crate) fn server_line(line: &str) -> Option<Arc<str>> {
     (is_server_setting(line) || is_load_only(line)).then(|| line.trim().into())
 }
 
+fn render_body(state: &mut State, caller: Option<Value>) -> Result<String, Error> {
+    match caller {
+        Some(caller) => Ok(caller.call(state, &[])?.to_string()),
+        None => Ok(String::new()),
+    }
+}
+
 /// Returns the lines that are neither blank nor comments. Trailing whitespace is kept, because it may be an escaped
 /// space.
 fn body_lines(body: &str) -> Vec<&str> {
@@ -266,16 +284,8 @@ impl ProfileOptions {
             inherits_mode,
             balance: kwargs.get("balance")?,
             hash_type: kwargs.get("hash_type")?,
-            caller: kwargs.get("caller")?,
         };
         kwargs.assert_all_used()?;
         Ok(options)
-    }
-
-    fn body(&self, state: &mut State) -> Result<String, Error> {
-        match &self.caller {
-            Some(caller) => Ok(caller.call(state, &[])?.to_string()),
-            None => Ok(String::new()),
-        }
     }
 }

@@ -293,6 +293,13 @@ impl Names {
         from.map(|(name, _)| name).take_while(|name| name.starts_with(&prefix)).cloned().collect()
     }
 
+    /// Returns whether a hook has no snippets, and a snippet of that name has at most a comment.
+    pub(crate) fn is_blank(&self, name: &str) -> bool {
+        let source = self.0.get(name).map_or("", |template| template.source.trim());
+        let is_comment = source.starts_with("{#") && source.split_once("#}").is_some_and(|(_, rest)| rest.is_empty());
+        (source.is_empty() || is_comment) && self.hook_snippets(name).is_empty()
+    }
+
     /// Returns the engine names of the templates whose text contains a match.
     pub(crate) fn matching(&self, pattern: &regex::Regex) -> Vec<String> {
         self.0

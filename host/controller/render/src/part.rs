@@ -66,7 +66,7 @@ impl OpenPart {
         })
     }
 
-    fn at(self, path: Option<Arc<str>>) -> Self {
+    pub(crate) fn at(self, path: Option<Arc<str>>) -> Self {
         Self { path: path.or(self.path), ..self }
     }
 

@@ -1,6 +1,7 @@
 //! `translate`, which lets the native translator or a pure filter read objects and make declarations.
 //! docs/haproxy/writing-a-library.md has the protocol for filters.
 
+mod actions;
 mod lookups;
 mod native;
 

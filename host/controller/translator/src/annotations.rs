@@ -318,3 +318,18 @@ impl OptionSummary {
         }
     }
 }
+
+// === impl AnnotationSettings ===
+
+impl AnnotationSettings {
+    pub(crate) fn read(translation: &mut Translation) -> crate::translation::Result<Self> {
+        Ok(Self {
+            unenforced_access_control: translation.setting("unenforced_access_control")?,
+            max_header_bytes: translation.setting("max_header_bytes")?,
+            https_redirect: translation.setting("https_redirect")?,
+            hsts: translation.setting("hsts")?,
+            server_timeout: translation.setting("server_timeout")?,
+            tls_passthrough: translation.setting("tls_passthrough")?,
+        })
+    }
+}

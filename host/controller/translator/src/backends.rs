@@ -1,5 +1,6 @@
 //! Turns a reference to a Service port into the rules and servers of a backend, for every kind of route.
 
+pub(crate) mod declaration;
 mod endpoints;
 mod external_names;
 mod protocol;
@@ -28,10 +29,10 @@ use crate::{
 };
 
 /// The set of the rendered backends of Gateway API routes, by name.
-const RENDERED_BACKENDS: Collection<(String,), bool> = Collection::new("_gateway-rendered-backends");
+pub(crate) const RENDERED_BACKENDS: Collection<(String,), bool> = Collection::new("_gateway-rendered-backends");
 
 /// The outage of each such backend that has no usable server, by name.
-const OUTAGES: Collection<(String,), Outage> = Collection::new("_gateway-backend-problems");
+pub(crate) const OUTAGES: Collection<(String,), Outage> = Collection::new("_gateway-backend-problems");
 
 /// Kubernetes allows longer names than HAProxy's runtime API does.
 const MAX_NAME: usize = 250;
@@ -94,12 +95,12 @@ pub(crate) enum BackendKind {
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct GatewayUse {
-    protocol: String,
+    pub(crate) protocol: String,
     /// The Secret with the Gateway's client certificate, or nothing.
-    client: String,
+    pub(crate) client: String,
     /// The number of retries and their conditions, or nothing.
-    retry: String,
-    has_tls_policies: bool,
+    pub(crate) retry: String,
+    pub(crate) has_tls_policies: bool,
 }
 
 #[derive(Deserialize)]
@@ -138,7 +139,7 @@ struct ServicePort {
     app_protocol: Option<String>,
 }
 
-/// What the snippet `_backend` prints.
+/// The content of a backend.
 #[derive(Default, Serialize)]
 pub(crate) struct ResolvedBackend {
     profile: Profile,
@@ -175,9 +176,9 @@ struct ExternalName {
 
 /// Why a backend has no usable server: the reason and the message of a condition.
 #[derive(Serialize)]
-struct Outage(&'static str, String);
+pub(crate) struct Outage(&'static str, String);
 
-pub(crate) fn resolve(translation: &mut Translation, mut input: BackendInput) -> Result<ResolvedBackend> {
+pub(crate) fn resolve(translation: &mut Translation, input: &mut BackendInput) -> Result<ResolvedBackend> {
     input.backend.apply_options()?;
     translation.option_fields.clone_from(&input.backend.secret_fields);
     let is_ipv6_first = input.service.as_ref().is_some_and(|service| service.ip_families[0] == "IPv6");

@@ -76,12 +76,6 @@ pub(crate) enum CheckOwner<'a> {
     Defaults(&'a str),
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct DefaultsInput {
-    namespace: String,
-}
-
 /// Reports a check that cannot be enforced, at the option of its first missing Secret.
 fn report_failure(translation: &mut Translation, tenant: &str, secrets: &[Secret], message: String) {
     let finding = Finding::warning(Reason::UnresolvedReference, message, "");
@@ -142,8 +136,8 @@ pub(crate) fn declare(
 }
 
 /// Declares and emits the checks of the setting `default_annotations`.
-pub(crate) fn declare_defaults(translation: &mut Translation, input: DefaultsInput) -> Result<()> {
-    let DefaultsInput { namespace } = input;
+pub(crate) fn declare_defaults(translation: &mut Translation, _: serde_json::Value) -> Result<()> {
+    let namespace = translation.own_namespace()?;
     let options: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
     alternatives::report(translation, &options, Notation::Annotations);
     if let Some(checks) = declare(translation, CheckOwner::Defaults(&namespace), &options)? {

@@ -22,6 +22,13 @@ pub(crate) enum ClosedRequests<'a> {
     Listener(&'a str),
 }
 
+impl<'a> ClosedRequests<'a> {
+    /// Returns the requests of a Gateway's route. Without a single host, only the listener is known.
+    pub(crate) fn on_listener(listener: &'a str, host: &'a str, path: &'a str) -> Self {
+        if host.is_empty() || host.starts_with('*') { Self::Listener(listener) } else { Self::Prefix { host, path } }
+    }
+}
+
 /// Closes requests. Where they are not known exactly, it closes only what a route of the same namespace would serve, so
 /// that an error cannot close another tenant's routes.
 pub(crate) fn close_route(translation: &mut Translation, namespace: &str, requests: ClosedRequests<'_>) {
@@ -86,7 +93,7 @@ mod tests {
 
         let calls = translated.calls("map_entry");
         assert!(calls.iter().all(|(_, entry)| entry["guard"] == true), "{calls:?}");
-        calls.iter().map(|(map, entry)| format!("{map} {} {}", entry["key"], entry["value"]).replace('"', "")).collect()
+        translated.entries()
     }
 
     #[test]

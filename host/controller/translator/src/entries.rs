@@ -1,17 +1,17 @@
-//! The function behind `declare_route`.
+//! Encodes routes as map entries, for the stages and for `declare_route`.
 
 mod groups;
 mod position;
 
 use crate::translation::{Collection, Finding, Query, Reason, Stop, Translation, decode};
-use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, text};
+use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, Target, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json, value::RawValue};
 
-pub(crate) use self::groups::EntryGroup;
+pub(crate) use self::groups::{EntryGroup, declare_entries, overflow};
 
 /// The set of the listeners that have routes with wildcard hosts, by map and listener.
-const WILDCARD_LISTENERS: Collection<(String, String), bool> = Collection::new("routing-wildcards");
+pub(crate) const WILDCARD_LISTENERS: Collection<(String, String), bool> = Collection::new("routing-wildcards");
 
 pub(crate) const FIX_ROUTE: &str = "fix or shorten the settings of the route";
 
@@ -22,18 +22,15 @@ pub(crate) struct RouteInput {
     route: Box<RawValue>,
     checks: Vec<Map<String, Value>>,
     on_error: String,
-    encoder: Encoder,
 }
 
-#[derive(Clone, Copy, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, Copy)]
 pub(crate) struct Encoder {
     normalize_paths: bool,
     support: Support,
 }
 
-#[derive(Clone, Copy, PartialEq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, PartialEq)]
 enum Support {
     /// The library `base` looks up only the name of a backend.
     Backends,
@@ -43,19 +40,22 @@ enum Support {
     Policies,
 }
 
-/// Returns the map entries of a route, or those that close it.
-pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate::translation::Result<Vec<EntryGroup>> {
-    let encoder = input.encoder;
+/// Declares the map entries of a template's route, or those that close it.
+pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> crate::translation::Result<()> {
+    let encoder = Encoder::read(translation)?;
     let route = input.route.get();
     let mut parsed = parse(route);
     if let Ok(parsed) = &mut parsed {
         let checks = input.checks.into_iter().map(|check| encoder.declare_check(translation, &parsed.name, check));
         parsed.checks = checks.collect::<crate::translation::Result<_>>()?;
     }
-    match parsed.and_then(|parsed| encoder.groups(translation, parsed)) {
-        Err(problem) if input.on_error == "fail" => Err(Stop::invalid(problem, FIX_ROUTE)),
-        groups => groups.or_else(|problem| encoder.close(translation, route, &problem)),
-    }
+
+    let groups = match parsed.and_then(|mut parsed| encoder.groups(translation, &mut parsed)) {
+        Ok(groups) => groups,
+        Err(problem) if input.on_error == "fail" => return Err(Stop::invalid(problem, FIX_ROUTE)),
+        Err(problem) => encoder.close(translation, requests(route), &problem)?,
+    };
+    declare_entries(translation, &groups)
 }
 
 fn parse(route: &str) -> Result<Route, String> {
@@ -69,21 +69,52 @@ fn parse(route: &str) -> Result<Route, String> {
     })
 }
 
-/// Returns the route that responds with 403 in the place of an invalid one.
-fn closed(route: &str) -> Result<Route, String> {
-    let mut closed: Map<String, Value> = decode(route).map_err(|error| error.to_string())?;
-    closed.retain(|field, _| ["name", "hosts", "listener", "match", "claimed", "yields"].contains(&field.as_str()));
-    closed.insert("targets".to_owned(), json!([{ "backend": CLOSED_BACKEND }]));
-    if let Some(hosts) = closed.get_mut("hosts").and_then(Value::as_array_mut) {
-        hosts.retain(|host| host.as_str().is_some_and(|host| host.is_empty() || text::is_host(host)));
+/// Reads only the fields of an invalid route that select its requests.
+fn requests(route: &str) -> Option<Route> {
+    let mut fields: Map<String, Value> = decode(route).ok()?;
+    fields.retain(|field, _| ["name", "hosts", "listener", "match", "claimed", "yields"].contains(&field.as_str()));
+    fields.insert("targets".to_owned(), json!([]));
+    if let Some(hosts) = fields.get_mut("hosts").and_then(Value::as_array_mut) {
+        hosts.retain(Value::is_string);
     }
-    if let Some(matching) = closed.get_mut("match").and_then(Value::as_object_mut) {
+    if let Some(matching) = fields.get_mut("match").and_then(Value::as_object_mut) {
         matching.retain(|field, _| ["type", "path", "ignore_case"].contains(&field.as_str()));
     }
-    parse(&Value::Object(closed).to_string())
+    parse(&Value::Object(fields).to_string()).ok()
+}
+
+/// Returns the route that responds with 403 in the place of an invalid one.
+fn closed(mut route: Route) -> Route {
+    route.hosts.retain(|host| host.is_empty() || text::is_host(host));
+    route.matching.tests.clear();
+    Route { targets: vec![Target::new(CLOSED_BACKEND)], checks: Vec::new(), shared: false, ..route }
 }
 
 impl Encoder {
+    pub(crate) fn read(translation: &mut Translation) -> crate::translation::Result<Self> {
+        let support = if translation.count_vocabularies()? > 0 {
+            Support::Policies
+        } else if translation.get(Query::is_blank("_route-support"))? {
+            Support::Backends
+        } else {
+            Support::Filters
+        };
+        Ok(Self { normalize_paths: translation.setting("normalize_paths")?, support })
+    }
+
+    pub(crate) fn has_patterns(self) -> bool {
+        self.support == Support::Policies
+    }
+
+    /// Declares the entries of a route, or those that close it.
+    pub(crate) fn declare(self, translation: &mut Translation, mut route: Route) -> crate::translation::Result<()> {
+        let groups = match self.groups(translation, &mut route) {
+            Ok(groups) => groups,
+            Err(problem) => self.close(translation, Some(route), &problem)?,
+        };
+        declare_entries(translation, &groups)
+    }
+
     /// Creates the encoder for an Ingress, which has options only if their library is loaded.
     pub(crate) fn for_ingress(normalize_paths: bool) -> Self {
         Self { normalize_paths, support: Support::Policies }
@@ -95,13 +126,15 @@ impl Encoder {
         translation: &mut Translation,
         route: &str,
     ) -> crate::translation::Result<Vec<EntryGroup>> {
-        let groups = parse(route).and_then(|parsed| self.groups(translation, parsed));
-        groups.or_else(|problem| self.close(translation, route, &problem))
+        let groups = parse(route).and_then(|mut parsed| self.groups(translation, &mut parsed));
+        groups.or_else(|problem| self.close(translation, requests(route), &problem))
     }
 
-    pub(crate) fn groups(self, translation: &mut Translation, mut route: Route) -> Result<Vec<EntryGroup>, String> {
-        let entries = self.entries(&mut route)?;
-        if let Some(listener) = route.listener.filter(|_| route.hosts.iter().any(|host| host.starts_with("*."))) {
+    pub(crate) fn groups(self, translation: &mut Translation, route: &mut Route) -> Result<Vec<EntryGroup>, String> {
+        let entries = self.entries(route)?;
+        if let Some(listener) =
+            route.listener.as_ref().filter(|_| route.hosts.iter().any(|host| host.starts_with("*.")))
+        {
             WILDCARD_LISTENERS.insert(translation, ("routes.map", listener));
         }
         Ok(groups::group_entries(entries, route.yields))
@@ -110,11 +143,11 @@ impl Encoder {
     fn close(
         self,
         translation: &mut Translation,
-        route: &str,
+        route: Option<Route>,
         problem: &str,
     ) -> crate::translation::Result<Vec<EntryGroup>> {
-        let groups = closed(route).and_then(|closed| self.groups(translation, closed));
-        let groups = groups.map_err(|_| Stop::invalid(problem.to_owned(), FIX_ROUTE))?;
+        let groups = route.and_then(|route| self.groups(translation, &mut closed(route)).ok());
+        let groups = groups.ok_or_else(|| Stop::invalid(problem.to_owned(), FIX_ROUTE))?;
         let hint = "fix the object or the template; `haptic docs reference/routes` lists the fields";
         translation.warn(&Finding::error(
             Reason::RouteClosed,

@@ -5,6 +5,7 @@ mod api_keys;
 pub(crate) mod backend;
 pub(crate) mod canary;
 pub(crate) mod certificates;
+pub(crate) mod closed;
 pub(crate) mod declarations;
 mod facts;
 pub(crate) mod guards;
@@ -26,9 +27,17 @@ pub(crate) mod variables;
 
 use std::collections::BTreeSet;
 
-use crate::translation::{decode, non_empty, to_text};
+use crate::translation::{Metadata, Result, non_empty, parse, to_text};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+/// The item of a unit. The spec is parsed later, so that its errors come after the unit has prepared to fail.
+#[derive(Deserialize)]
+pub(crate) struct Ingress {
+    pub(crate) metadata: Metadata,
+    #[serde(default)]
+    pub(crate) spec: Value,
+}
 
 /// The fields of an Ingress that routes depend on. A field whose wrong type affects only its path is a JSON value.
 #[derive(Default, Deserialize)]
@@ -81,9 +90,14 @@ pub(crate) fn parent_wildcard(host: &str) -> String {
 // === impl Spec ===
 
 impl Spec {
+    pub(crate) fn read(spec: &Value) -> Result<Self> {
+        let spec: Option<Self> = parse(spec).map_err(|error| format!("spec: {error}"))?;
+        Ok(spec.unwrap_or_default())
+    }
+
     /// Parses the spec of another Ingress, whose errors must not affect this one.
     pub(crate) fn parse(spec: &Value) -> Option<Self> {
-        decode(&spec.to_string()).ok()
+        parse(spec).ok()
     }
 
     /// Returns the host of each rule, which is empty for a rule without one.

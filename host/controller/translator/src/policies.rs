@@ -1,11 +1,11 @@
 //! RoutePolicies. Each is read and resolved once, in its own namespace, and routes then combine the results.
 //!
-//! 1. `_route-policy` renders one unit per policy, before the annotations are read. It emits the policy's targets
-//!    in the template, so that a policy that cannot be read still closes them. [`read`] then reads the fields with
-//!    the table of the native annotations, and resolves their references.
+//! 1. [`publish`] runs for each policy, before the annotations are read. It emits the policy's targets first, so that
+//!    a policy that cannot be read still closes them. It then reads the fields with the table of the native
+//!    annotations, and resolves their references.
 //! 2. An Ingress lays those fields over its annotations. A rule of Gateway API passes the names of the policies to
 //!    [`target::apply`], which merges them and returns the target and the backend's variant.
-//! 3. `_route-policy-status` reports to the objects that have used the policy.
+//! 3. [`status::report`] reports to the objects that have used the policy.
 
 pub(crate) mod filters;
 pub(crate) mod ingress;
@@ -17,10 +17,12 @@ mod ownership;
 pub(crate) mod status;
 pub(crate) mod target;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use crate::translation::{
-    Collection, Detail, Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls,
+    Collection, Detail, Finding, Metadata, PartLabel, Query, Reason, Result, Translation, parse,
+    policies::{Attached, TARGETS},
+    to_text, without_nulls,
 };
 use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
@@ -40,6 +42,9 @@ pub(crate) const POLICIES: Collection<(String, String), ParsedPolicy> = Collecti
 
 /// Whether each of those policies restricts access, by namespace and name.
 pub(crate) const RESTRICTS_ACCESS: Collection<(String, String), bool> = Collection::new("_route-policy-restricts");
+
+/// Has the key `ingress` if any policy targets an Ingress.
+pub(crate) const TARGETED_KINDS: Collection<(String,), bool> = Collection::new("_route-policy-kinds");
 
 const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 /// The group, the kind and the watched resource of each kind of target.
@@ -90,6 +95,41 @@ struct TargetRef {
     name: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     section_name: String,
+}
+
+pub(crate) fn publish(translation: &mut Translation, mut policy: Value) -> Result<()> {
+    publish_targets(translation)?;
+
+    let has_library = translation.count_vocabularies()? > 0;
+    let settings = if has_library { Some(AnnotationSettings::read(translation)?) } else { None };
+    let input = PolicyInput { metadata: parse(&policy["metadata"])?, spec: policy["spec"].take(), settings };
+    translation.try_part(PartLabel::new("spec"), |translation| read(translation, input))?;
+    Ok(())
+}
+
+/// Emits the targets of the unit's policy. It is lenient, so that a policy with an error closes its routes.
+pub(crate) fn publish_targets(translation: &mut Translation) -> Result<()> {
+    let namespace: String = translation.get(Query::item(&["metadata", "namespace"]))?;
+    let name: String = translation.get(Query::item(&["metadata", "name"]))?;
+    let targets = match translation.value(Query::item(&["spec", "targetRefs"])) {
+        Value::Array(targets) if !targets.is_empty() => targets,
+        Value::Object(target) if !target.is_empty() => vec![target.into()],
+        _ => match translation.value(Query::item(&["spec", "targetRef"])) {
+            Value::Array(targets) => targets,
+            target => vec![target],
+        },
+    };
+
+    for target in targets.iter().filter(|target| target.is_object()) {
+        let text = |field: &str| if target[field].is_null() { String::new() } else { to_text(&target[field]) };
+        let kind = text("kind").to_lowercase();
+        let attached = Attached { name: name.clone(), section: text("sectionName") };
+        TARGETS.emit(translation, (&namespace, &kind, text("name"), &attached.section), &attached);
+        if kind == "ingress" {
+            TARGETED_KINDS.insert(translation, (kind,));
+        }
+    }
+    Ok(())
 }
 
 /// Parses a RoutePolicy, resolves its references, and emits the result.

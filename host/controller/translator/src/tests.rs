@@ -27,26 +27,21 @@ fn read(keys: Value, fields: Value) -> Translated {
         "metadata": { "namespace": "shop", "name": "web" }, "tables": tables(&keys), "settings": settings, "claimed": [],
         "defaults": {}, "default_annotations": {},
     });
-    translate("haptic_ingress_options", &merged(input, fields), &json!({}))
+    translate(crate::ingress::summary::read, &merged(input, fields), &json!({}))
 }
 
 /// Translates an Ingress with one path and no host. The value is its plan.
 fn plan(options: Value, path: &str, world: Value) -> Translated {
     let path = json!({ "path": path, "pathType": "Prefix", "backend": { "service": { "name": "web", "port": { "number": 80 } } } });
-    let annotations = json!({
-        "own": {}, "defaults": {}, "summary": { "options": options }, "is_read": true, "claimed": "", "marks": [],
-        "settings": { "https_redirect": false, "public_https_port": 443, "hsts": "" },
-        "unenforced_access_control": "close", "haproxy": [3, 4],
+    let ingress = json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { "rules": [{ "http": { "paths": [path] } }] } });
+    let settings = json!({
+        "setting external_names cluster_domain": "cluster.local", "setting public_https_port": 443, "haproxy ": [3, 4],
+        "setting-keys annotation_vocabularies": ["a", "b"], "setting normalize_paths": true, "setting _ingress_outlines": true,
+        "first ingress-options shop web": { "options": options },
     });
-    let input = json!({
-        "metadata": { "namespace": "shop", "name": "web" }, "spec": { "rules": [{ "http": { "paths": [path] } }] },
-        "facts": [[]], "annotations": annotations, "normalize_paths": true, "untrusted_tenants": true,
-        "tls_passthrough": false, "needs_outline": true,
-    });
-    let domain = json!({ "setting external_names cluster_domain": "cluster.local" });
 
-    let mut translated = translate("haptic_ingress", &input, &merged(domain, world));
-    translated.value = translated.value["outline"]["plan"].take();
+    let mut translated = translate(crate::ingress::declarations::declare, &ingress, &merged(settings, world));
+    translated.value = translated.calls("perform")[0].0["include"]["variables"]["outline"]["plan"].clone();
     assert!(translated.value.is_object(), "{:?}", translated.calls("fail"));
     translated
 }
@@ -61,22 +56,21 @@ fn is_closed(plan: &Translated) -> bool {
 
 fn declare_route(target: &Value) -> Translated {
     let route = json!({ "name": "shop/web", "hosts": ["a.test"], "targets": [target] });
-    let encoder = json!({ "normalize_paths": true, "support": "filters" });
-    let input = json!({ "route": route, "checks": [], "on_error": "close", "encoder": encoder });
-    translate("haptic_route", &input, &json!({}))
+    let input = json!({ "route": route, "checks": [], "on_error": "close" });
+    translate(crate::entries::declare, &input, &json!({ "setting normalize_paths": true }))
 }
 
 #[test]
 fn a_route_becomes_map_entries() {
     let declared = declare_route(&json!({ "backend": "web" }));
-    let arguments = json!({ "value": "web|shop/web", "backends": ["web"] });
-    assert_eq!(declared.value, json!([[arguments, [["path-prefix.map", "a.test/"]]]]));
+    assert_eq!(declared.entries(), ["path-prefix.map a.test/ web|shop/web"]);
+    assert_eq!(declared.calls("map_entry")[0].1["backends"], json!(["web"]));
 }
 
 #[test]
 fn a_route_whose_policy_cannot_be_enforced_is_closed() {
     let declared = declare_route(&json!({ "backend": "web", "policy": { "addresses": [["deny", "::1"]] } }));
-    assert_eq!(declared.value[1][0]["backends"], json!(["haptic-closed"]));
+    assert_eq!(declared.calls("map_entry").last().unwrap().1["backends"], json!(["haptic-closed"]));
     assert_eq!(declared.reasons(), ["RouteClosed"]);
 }
 
@@ -192,6 +186,7 @@ fn every_name_inside_the_cluster_is_traced_to_its_namespace() {
 fn users_over_the_cost_limit_are_skipped() {
     let lines: Vec<_> = (0..9).map(|user| format!("{user}:$2y$12${}", "a".repeat(53))).collect();
     let world = json!({
+        "object services shop web spec": { "ports": [{ "port": 80 }] },
         "object secrets shop users metadata name": "users",
         "object secrets shop users stringData auth": lines.join("\r\n") + "\n# note\nplain::a:b",
     });
@@ -226,7 +221,7 @@ fn backend(fields: Value, conditions: &[Value]) -> Translated {
         "slices": [{ "addressType": "IPv4", "ports": [{ "port": 8080 }], "endpoints": endpoints.collect::<Vec<_>>() }],
         "topology_mode": null, "own_rules": "", "haproxy": [3, 4], "use_app_protocol": true,
     });
-    translate("haptic_backend", &input, &json!({}))
+    translate(|translation, mut input| crate::backends::resolve(translation, &mut input), &input, &json!({}))
 }
 
 #[test]
@@ -258,7 +253,7 @@ fn a_host_that_only_the_default_certificate_names_gets_no_entry() {
     let entries = |names: &[&str], subjects: &[&str]| {
         let metadata = json!({ "namespace": "shop", "name": "web" });
         let input = json!({ "metadata": metadata, "names": names, "subjects": subjects, "extra_hosts": {} });
-        translate("haptic_ingress_certificate", &input, &world).value
+        translate(crate::ingress::certificates::entries, &input, &world).value
     };
     let names = ["own.wide.test", "other.wide.test", "other.test"];
     assert_eq!(entries(&names, &["own.wide.test"])[0]["sni"], json!(["own.wide.test", "other.test"]));
@@ -267,11 +262,8 @@ fn a_host_that_only_the_default_certificate_names_gets_no_entry() {
 }
 
 fn ingress_with(spec: Value) -> Translated {
-    let input = json!({
-        "metadata": { "namespace": "shop", "name": "web" }, "spec": spec, "normalize_paths": true,
-        "untrusted_tenants": true, "tls_passthrough": false, "needs_outline": false,
-    });
-    translate("haptic_ingress", &input, &json!({}))
+    let ingress = json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": spec });
+    translate(crate::ingress::declarations::declare, &ingress, &json!({}))
 }
 
 #[test]
@@ -280,8 +272,8 @@ fn tls_entries_without_hosts_pay_for_the_hosts_of_all_rules() {
     let with_entries =
         |count| ingress_with(json!({ "rules": rules, "tls": vec![json!({ "secretName": "a" }); count] }));
 
-    assert!(with_entries(2).value.is_object());
-    assert!(with_entries(2000).value.is_null());
+    assert!(with_entries(2).has_succeeded);
+    assert!(!with_entries(2000).has_succeeded);
 }
 
 #[test]

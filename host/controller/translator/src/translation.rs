@@ -8,6 +8,7 @@ mod fuel;
 mod lookups;
 mod objects;
 pub(crate) mod policies;
+mod settings;
 #[cfg(test)]
 pub(crate) mod testing;
 
@@ -17,7 +18,7 @@ use haptic_model::translation::{Aborted, Lookup, TranslationError, TranslationHo
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-pub(crate) use calls::Phase;
+pub(crate) use calls::{PartLabel, Phase};
 pub(crate) use collection::{Collection, KeyPart};
 pub(crate) use finding::{Detail, FIX_ANNOTATION, Finding, Reason, annotation_field};
 pub(crate) use fuel::copy_steps;
@@ -56,9 +57,16 @@ pub(crate) fn run<I: DeserializeOwned, O: Serialize>(
     host: &mut dyn TranslationHost,
 ) -> std::result::Result<String, TranslationError> {
     let input = decode(input).map_err(TranslationError::InvalidInput)?;
-    let mut translation = Translation::new(host);
+    run_with(host, |translation| function(translation, input))
+}
 
-    match function(&mut translation, input) {
+/// Runs a translation, and returns its result as JSON.
+pub(crate) fn run_with<O: Serialize>(
+    host: &mut dyn TranslationHost,
+    function: impl FnOnce(&mut Translation) -> Result<O>,
+) -> std::result::Result<String, TranslationError> {
+    let mut translation = Translation::new(host);
+    match function(&mut translation) {
         Ok(value) => Ok(serde_json::to_string(&value).expect("the keys of all maps are strings")),
         Err(stop) => Err(translation.stop(stop).into()),
     }
@@ -74,14 +82,6 @@ pub(crate) fn decode<T: DeserializeOwned>(text: &str) -> std::result::Result<T, 
         let message = error.to_string();
         message.rsplit_once(" at line ").map_or(&*message, |(start, _)| start).to_owned()
     })
-}
-
-/// Returns JSON with the fields of each map in alphabetical order, so that equal values have the same text.
-#[cfg(test)]
-pub(crate) fn canonical(value: &Value) -> String {
-    let mut sorted = value.clone();
-    sorted.sort_all_objects();
-    sorted.to_string()
 }
 
 /// Removes duplicates, ignoring case. The first occurrence stays.

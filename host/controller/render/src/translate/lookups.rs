@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use minijinja::{
     Error, ErrorKind, State, Value, context,
-    value::{Kwargs, Rest},
+    value::{Kwargs, Rest, ValueKind},
 };
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +12,7 @@ use crate::{
     filters::dig,
     macro_result,
     resources::{Haproxy, Resources},
+    session::with,
     snippet, values,
 };
 
@@ -40,6 +41,14 @@ impl Query {
             "first" => dig(&collected()?.get_item_by_index(0)?, path),
             "count" => collected()?.len().into(),
             "keys" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?,
+            "key-count" => values::collected_keys(Arc::from(&**name), Rest(key.clone()))?.len().into(),
+            "is-watched" => (!resource()?.is_undefined()).into(),
+            "is-blank" => with(|session| session.names.is_blank(name))?.into(),
+            "item-list" => {
+                let list = dig(&state.lookup("item").unwrap_or_default(), key);
+                let elements = list.try_iter().ok().filter(|_| list.kind() == ValueKind::Seq);
+                elements.into_iter().flatten().map(|element| dig(&element, path)).collect()
+            }
             "item" | "installation" => dig(&state.lookup(kind).unwrap_or_default(), path),
             "haproxy" => Value::from_object(Haproxy).get_attr("version")?,
             "setting" => setting(state),

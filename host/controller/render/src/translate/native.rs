@@ -8,13 +8,14 @@ use std::{
 
 use haptic_model::{
     FindingCode, Severity,
-    translation::{Aborted, Block, Lookup, TranslationError, TranslationHost, Translator},
+    translation::{Aborted, Action, Block, Lookup, TranslationError, TranslationHost, Translator},
 };
 use minijinja::{Error, State, Value};
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
-use super::{Call, lookups::Query, write_json};
+use super::{Call, actions, lookups::Query, write_json};
+use crate::session::safe;
 use crate::{
     failure::Cause,
     fallback::OpenFallback,
@@ -31,6 +32,8 @@ struct Host<'a, 'template, 'env> {
     state: &'a mut State<'template, 'env>,
     blocks: Vec<OpenBlock>,
     error: Option<Error>,
+    /// What the function has printed.
+    text: String,
 }
 
 enum OpenBlock {
@@ -47,7 +50,7 @@ pub(super) fn run(
     charge(state, input.len())?;
     let input = str::from_utf8(input).expect("JSON is UTF-8");
 
-    let mut host = Host { state, blocks: Vec::new(), error: None };
+    let mut host = Host { state, blocks: Vec::new(), error: None, text: String::new() };
     let result = catch_unwind(AssertUnwindSafe(|| translator.run(function, input, &mut host)));
     let output = match result {
         Ok(Ok(output)) => output,
@@ -64,13 +67,17 @@ pub(super) fn run(
         return Err(error);
     }
 
+    if output == "null" {
+        return Ok(safe(host.text));
+    }
+
     charge(state, output.len())?;
     serde_json::from_str(&output)
         .map_err(|error| Cause::data(FindingCode::InvalidValue, format!("{function}: {error}")).into())
 }
 
 /// Pays for reading or writing JSON of this size.
-fn charge(state: &State, bytes: usize) -> Result<(), Error> {
+pub(super) fn charge(state: &State, bytes: usize) -> Result<(), Error> {
     if bytes > MAX_JSON_BYTES {
         let message = format!("the object needs a value of {bytes} bytes, over the limit of {MAX_JSON_BYTES}");
         return Err(Cause::data(FindingCode::InvalidValue, message).hint("split the object").into());
@@ -79,7 +86,7 @@ fn charge(state: &State, bytes: usize) -> Result<(), Error> {
 }
 
 /// Estimates the size of a value as JSON.
-fn size(value: &Json) -> usize {
+pub(super) fn size(value: &Json) -> usize {
     let content = match value {
         Json::String(text) => text.len(),
         Json::Array(items) => items.iter().map(size).sum(),
@@ -89,7 +96,7 @@ fn size(value: &Json) -> usize {
     VALUE_BYTES + content
 }
 
-fn convert<T: DeserializeOwned>(value: &Json) -> Result<T, Error> {
+pub(super) fn convert<T: DeserializeOwned>(value: &Json) -> Result<T, Error> {
     T::deserialize(value).map_err(|error| Cause::usage(format!("the translator has passed {error}")).into())
 }
 
@@ -150,6 +157,12 @@ impl TranslationHost for Host<'_, '_, '_> {
         })
     }
 
+    fn perform(&mut self, action: Action<'_>) -> Result<(), Aborted> {
+        let printed = self.attempt(|state| actions::perform(state, action))?;
+        self.text.push_str(printed.as_str().unwrap_or_default());
+        Ok(())
+    }
+
     fn spend(&mut self, steps: u64) -> Result<(), Aborted> {
         self.attempt(|state| state.consume_fuel(steps))
     }
@@ -157,7 +170,9 @@ impl TranslationHost for Host<'_, '_, '_> {
     fn open(&mut self, block: Block) -> Result<(), Aborted> {
         let opened = self.attempt(|_| match block {
             Block::OnFailure => OpenFallback::open().map(OpenBlock::Fallback),
-            Block::Part { field } => OpenPart::open(Some(field), Severity::Error, false).map(OpenBlock::Part),
+            Block::Part { field, at, severity } => {
+                Ok(OpenBlock::Part(OpenPart::open(Some(field), severity, false)?.at(at.map(Into::into))))
+            }
             Block::RejectablePart => OpenPart::open(None, Severity::Error, true).map(OpenBlock::Part),
         })?;
         self.blocks.push(opened);

@@ -3,11 +3,12 @@
 use crate::translation::{Collection, Finding, Query, Reason, Result, Translation};
 use route_model::{MAX_NETWORKS, text};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::{ingress::references::References, options::Options};
 
 /// The set of the lists that Ingresses have requested, by source.
-const REQUESTED: Collection<(String,), bool> = Collection::new("_address-list-sources");
+pub(crate) const REQUESTED: Collection<(String,), bool> = Collection::new("_address-list-sources");
 
 /// The result of loading each requested list, by source.
 const LOADED: Collection<(String,), LoadedList> = Collection::new("_address-lists");
@@ -42,7 +43,8 @@ pub(crate) fn request(translation: &mut Translation, options: &Options) {
 }
 
 /// Loads a requested list, and emits the result.
-pub(crate) fn share(translation: &mut Translation, [source]: [String; 1]) -> Result<()> {
+pub(crate) fn share(translation: &mut Translation, key: Value) -> Result<()> {
+    let (source,): (String,) = crate::translation::parse(&key)?;
     let loaded = load(translation, &source)?;
     LOADED.emit(translation, (source,), &loaded);
     Ok(())

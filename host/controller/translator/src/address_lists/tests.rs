@@ -29,7 +29,7 @@ fn read_policy(option: &str, value: &Value, mut world: Value) -> Translated {
     let field = &crate::annotations::fields::option_path(option)["spec.".len()..];
     let input =
         json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value }, "settings": settings });
-    translate("haptic_policy_options", &input, &world)
+    translate(crate::policies::read, &input, &world)
 }
 
 fn is_closed(policy: &Translated) -> bool {

@@ -19,7 +19,7 @@ fn warnings(translated: &Translated) -> usize {
 /// Counts the findings of the setting `default_annotations` with these options.
 fn count_warnings(options: &Value) -> usize {
     let world = json!({ "first annotation-defaults": options });
-    warnings(&translate("haptic_default_checks", &json!({ "namespace": "haptic" }), &world))
+    warnings(&translate(crate::checks::declare_defaults, &Value::Null, &world))
 }
 
 #[test]
@@ -113,7 +113,10 @@ fn a_restriction_that_another_source_makes_optional_is_reported() {
             "first _route-policies shop a": { "options": office }, "first _route-policies shop b": { "options": other },
         });
         let annotations = merged(annotations, &json!({ "haptic.rs/route-policy": "a, b" }));
-        let input = json!({ "namespace": "shop", "name": "web", "annotations": annotations, "reports": true });
-        assert_eq!(warnings(&translate("haptic_policy_annotations", &input, &world)), expected, "{input}");
+        assert_eq!(
+            warnings(&crate::policies::tests::apply_to_ingress(&annotations, &world)),
+            expected,
+            "{annotations}"
+        );
     }
 }

@@ -4,6 +4,7 @@ use crate::translation::{Collection, Result, Stop, Translation};
 use route_model::{AddressAction, Policy};
 use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{AnnotationInput, AnnotationSettings, Origin, Table};
 use crate::{
@@ -13,7 +14,7 @@ use crate::{
     },
     checks::CheckFamily,
     ingress::{access, references::References},
-    options::{OptionMap, Options, Role, option_role},
+    options::{Options, Role, option_role},
 };
 
 /// The options of the setting `default_annotations`, under the empty key.
@@ -33,26 +34,12 @@ pub(crate) struct DefaultAccess {
     pub(crate) policy: Policy,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct DefaultAnnotationsInput {
-    annotations: OptionMap,
-    tables: Vec<Table>,
-    namespace: String,
-    settings: AnnotationSettings,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct AccessInput {
-    namespace: String,
-    /// Whether the default authentication applies.
-    default_auth: bool,
-}
-
 /// Emits the options of the defaults.
-pub(crate) fn read(translation: &mut Translation, defaults: DefaultAnnotationsInput) -> Result<()> {
-    let mut input = AnnotationInput::new(defaults.annotations, defaults.tables, &defaults.namespace, defaults.settings);
+pub(crate) fn read(translation: &mut Translation) -> Result<()> {
+    let annotations = translation.default_annotations();
+    let tables = Table::read_for_keys(translation, &annotations)?;
+    let settings = AnnotationSettings::read(translation)?;
+    let mut input = AnnotationInput::new(annotations, tables, &translation.own_namespace()?, settings);
     input.origin = Origin::Defaults;
     let parsed = super::read(translation, &mut input)?;
     if !parsed.rejected.is_empty() {
@@ -71,10 +58,10 @@ pub(crate) fn read(translation: &mut Translation, defaults: DefaultAnnotationsIn
 }
 
 /// Emits the access control for the routes of Gateways. Client certificates need a listener's own validation.
-pub(crate) fn access(
-    translation: &mut Translation,
-    AccessInput { namespace, default_auth }: AccessInput,
-) -> Result<()> {
+/// The item is `"true"` if the default authentication applies.
+pub(crate) fn access(translation: &mut Translation, item: Value) -> Result<()> {
+    let default_auth = item == "true";
+    let namespace = translation.own_namespace()?;
     let mut given: Options = DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default();
     let has_client_ca = given.client_ca().is_some();
     let has_checks = !CheckFamily::from_options(&given).is_empty();

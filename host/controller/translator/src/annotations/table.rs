@@ -9,7 +9,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{fields::PREFIX, list_source::ListSource};
-use crate::options::OptionMap;
+use crate::{
+    options::OptionMap,
+    translation::{Query, Result, Translation},
+};
 
 /// The prefix that two controllers share.
 const LEGACY_PREFIX: &str = "ingress.kubernetes.io/";
@@ -109,6 +112,17 @@ impl Table {
     /// Creates a table that only names its keys.
     pub fn new(rank: i64, prefixes: Vec<String>, fallback_prefixes: Vec<String>, keys: BTreeMap<String, Key>) -> Self {
         Self { rank, prefixes, fallback_prefixes, keys, ..Self::default() }
+    }
+
+    /// Returns the tables with only the rows for these keys, because reading all rows would cost more than the rest.
+    pub(crate) fn read_for_keys(translation: &mut Translation, annotations: &OptionMap) -> Result<Vec<Self>> {
+        let names: Vec<_> = annotations.keys().map(|key| split(key).1.to_owned()).collect();
+        translation.get(Query::tables(&names))
+    }
+
+    /// Returns whether the key with this name restricts access.
+    pub(crate) fn restricts(&self, name: &str) -> bool {
+        self.keys.get(name).is_some_and(|row| row.access)
     }
 
     pub(super) fn rank(&self) -> i64 {

@@ -6,7 +6,6 @@ use crate::translation::{
     to_text,
 };
 use route_model::regex;
-use serde::Deserialize;
 use serde_json::json;
 
 use super::{basic, restricting::restricts_in_go_haptic};
@@ -28,15 +27,6 @@ const FOREIGN_ACCESS: [&str; 10] = [
     "client-ca",
 ];
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct UnhandledInput {
-    pub(crate) annotations: OptionMap,
-    /// The keys that no library has handled.
-    pub(crate) keys: Vec<String>,
-    pub(crate) unenforced_access_control: String,
-}
-
 /// The unhandled keys by category.
 #[derive(Default)]
 struct UnhandledKeys {
@@ -53,20 +43,23 @@ struct UnhandledKey {
     label: String,
 }
 
-/// Reports the keys, and returns whether the routes must be closed.
-pub(crate) fn report(translation: &mut Translation, input: UnhandledInput) -> Result<bool> {
+/// Reports the keys that neither the tables have `handled` nor another library. Returns whether the routes must be closed.
+pub(crate) fn report(translation: &mut Translation, annotations: &OptionMap, handled: &[String]) -> Result<bool> {
+    let claimed = translation.claimed_annotations()?;
+    translation.spend_comparisons(annotations.len(), handled.len() + claimed.len())?;
+
     let mut found = UnhandledKeys::default();
-    for key in &input.keys {
-        let text = input.annotations.get(key).map(to_text).unwrap_or_default();
+    for key in annotations.keys().filter(|key| !handled.contains(key) && !claimed.contains(key)) {
+        let text = annotations.get(key).map(to_text).unwrap_or_default();
         if let Some(name) = controller_key_name(key) {
-            found.add_foreign(translation, key, name, text.trim(), &input.annotations)?;
+            found.add_foreign(translation, key, name, text.trim(), annotations)?;
         } else if let Some(name) = key.strip_prefix("haptic.rs/").filter(|_| !basic::is_basic(key)) {
             found.add_native(translation, key, name, text.trim())?;
         } else if let Some(name) = name_under_similar_prefix(key) {
             found.add_misplaced(translation, key, name, text.trim())?;
         }
     }
-    let closes = !found.access.is_empty() && input.unenforced_access_control != "serve";
+    let closes = !found.access.is_empty() && translation.setting::<String>("unenforced_access_control")? != "serve";
     if let Some((keys, field)) = list(found.access) {
         let (state, remedy, setting) = if closes {
             ("closed with 403", "correct or remove the annotation, load a library that enforces it", "serve")

@@ -68,9 +68,9 @@ pub(super) struct Server(
 /// A copy of the backend with the endpoints that a zone or a node prefers.
 #[derive(Serialize)]
 pub(super) struct NearbyCopy {
-    name: String,
-    place: Option<String>,
-    servers: Vec<Server>,
+    pub(super) name: String,
+    pub(super) place: Option<String>,
+    pub(super) servers: Vec<Server>,
 }
 
 /// Puts the primary family first. A pod of a dual-stack Service is in a slice of each, and its first server counts.

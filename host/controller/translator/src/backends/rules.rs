@@ -25,7 +25,7 @@ pub(crate) struct BackendRules {
     is_misdirected: bool,
     /// The `retry` of a Gateway API rule: the number of retries, and further conditions.
     #[serde(skip_serializing_if = "is_default")]
-    route_retry: Vec<String>,
+    pub(super) route_retry: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
     has_route_timeouts: bool,
     #[serde(skip_serializing_if = "is_default")]
@@ -36,7 +36,7 @@ pub(crate) struct BackendRules {
     retries: Option<u64>,
     /// Whether every request may reuse a connection, although a client may then repeat it.
     #[serde(skip_serializing_if = "is_default")]
-    is_repeatable: bool,
+    pub(super) is_repeatable: bool,
     #[serde(skip_serializing_if = "is_default")]
     compression: Option<bool>,
     /// The method and the target of health checks.
@@ -114,6 +114,11 @@ impl BackendRules {
         self.timeouts.extend(written.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?))));
         let lists = [("allow-list", options.allow_list), ("deny-list", options.deny_list)];
         self.networks = lists.into_iter().filter_map(|(name, list)| Some((name, non_empty(list?)?))).collect();
+    }
+
+    /// Returns the rules of a backend that only takes its timeouts from each request's route.
+    pub(super) fn timed() -> Self {
+        Self { has_route_timeouts: true, ..Self::default() }
     }
 
     pub(super) fn has_retries(&self) -> bool {

@@ -50,7 +50,7 @@ pub(crate) fn list(translation: &mut Translation, call: ServersCall) -> Result<V
     let mut endpoints = Vec::new();
     if let Some(port) = port {
         let backend = Backend { namespace, service: name, port, kind: BackendKind::Tcp, ..Backend::default() };
-        let input = BackendInput {
+        let mut input = BackendInput {
             backend,
             service,
             slices,
@@ -59,7 +59,7 @@ pub(crate) fn list(translation: &mut Translation, call: ServersCall) -> Result<V
             own_rules: String::new(),
             use_app_protocol: false,
         };
-        endpoints = super::resolve(translation, input)?.servers;
+        endpoints = super::resolve(translation, &mut input)?.servers;
     }
     translation.spend_comparisons(endpoints.len(), endpoints.len() + drained.len())?;
     let mut servers = one_for_each_pod(endpoints);

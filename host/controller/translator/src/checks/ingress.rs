@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::ingress::Ingress;
 use crate::translation::{
     Collection, Finding, Metadata, Reason, Result, Translation,
     callbacks::{self, Callback, match_length},
@@ -18,7 +19,7 @@ use crate::{
 };
 
 /// The OIDC redirect paths that an Ingress's own paths match, by its namespace and name.
-const CALLBACKS: Collection<(String, String), Callback> = Collection::new("_ingress-callbacks");
+pub(crate) const CALLBACKS: Collection<(String, String), Callback> = Collection::new("_ingress-callbacks");
 
 #[derive(Default)]
 pub(crate) struct IngressChecks {
@@ -29,8 +30,8 @@ pub(crate) struct IngressChecks {
 }
 
 /// Reports the OIDC redirect paths of an Ingress that are routed to another Ingress.
-pub(crate) fn report_taken_callbacks(translation: &mut Translation, ingress: (String, String)) -> Result<()> {
-    let callbacks = CALLBACKS.all(translation, ingress)?;
+pub(crate) fn report_taken_callbacks(translation: &mut Translation, Ingress { metadata, .. }: Ingress) -> Result<()> {
+    let callbacks = CALLBACKS.all(translation, (&metadata.namespace, &metadata.name))?;
     callbacks.iter().try_for_each(|callback| callback.report_if_taken(translation))
 }
 

@@ -1,15 +1,18 @@
 //! The entries of a route as arguments of `map_entry`. A value can be large, so those that share one form a group.
 
+use haptic_model::translation::Action;
 use route_model::{Candidate, MapEntry, RouteEntries};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::is_default;
+use crate::{
+    is_default,
+    translation::{Result, Translation},
+};
 
 const TABLE: &str = "routes.map";
 
 /// The common arguments, and the map and the key of each entry.
-#[derive(Serialize)]
 pub(crate) struct EntryGroup(Arguments, Vec<(&'static str, String)>);
 
 #[derive(Default, Serialize)]
@@ -53,13 +56,25 @@ pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<EntryGroup
     }
     for Candidate { keys, value, order, shadowed_by_guards, condition } in candidates {
         let own = with_targets(value);
-        let overflow = json!({ "prefix": "?", "skipped": "haptic-invalid||guard=1" });
+        let overflow = overflow();
         let order = order.map_or(own.order, Vec::from);
         let arguments = Arguments { join: Some('^'), order, guard, shadowed_by_guards, condition, overflow, ..own };
         groups.push(EntryGroup(arguments, keys.into_iter().map(|key| (TABLE, key)).collect()));
     }
     groups.extend(fragments.into_iter().map(|(key, value)| EntryGroup::single(TABLE, key, value)));
     groups
+}
+
+/// Returns how a long line of `routes.map` continues.
+pub(crate) fn overflow() -> Value {
+    json!({ "prefix": "?", "skipped": "haptic-invalid||guard=1" })
+}
+
+pub(crate) fn declare_entries(translation: &mut Translation, groups: &[EntryGroup]) -> Result<()> {
+    for EntryGroup(arguments, keys) in groups {
+        translation.perform(Action::MapEntries { keys, keywords: json!(arguments) })?;
+    }
+    Ok(())
 }
 
 impl EntryGroup {

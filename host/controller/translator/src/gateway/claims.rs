@@ -3,7 +3,7 @@
 use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation};
 use route_model::regex;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::gateway::{
     certificates::check_key_pair,
@@ -178,6 +178,10 @@ pub(crate) fn usable_addresses(requested: &[String]) -> &[String] {
 // === impl Gateway ===
 
 impl Gateway {
+    pub(super) fn exists(translation: &mut Translation, id: &str) -> Result<bool> {
+        Ok(GATEWAYS.count_keys(translation, (id,))? > 0)
+    }
+
     pub(crate) fn find(translation: &mut Translation, id: &str) -> Result<Option<Self>> {
         GATEWAYS.first(translation, (id,))
     }
@@ -257,4 +261,12 @@ impl ListenerOwner {
     pub(crate) fn key(&self) -> (&str, &str, &str) {
         (self.kind(), &self.1, &self.2)
     }
+}
+
+/// Returns each Gateway and port that has a claim.
+pub(crate) fn claimed_ports(translation: &mut Translation) -> Result<Vec<Value>> {
+    let mut ports: Vec<_> =
+        PORT_CLAIMS.keys(translation, ())?.into_iter().map(|(id, port, _)| json!([id, port])).collect();
+    ports.dedup();
+    Ok(ports)
 }

@@ -11,7 +11,7 @@ use crate::gateway::{
 };
 
 /// Whether each GatewayClass of this controller is accepted, by name.
-pub(super) const CLASSES: Collection<(String,), bool> = Collection::new("gateway-classes");
+pub(crate) const CLASSES: Collection<(String,), bool> = Collection::new("gateway-classes");
 
 /// The supported features, which the API requires in sorted order. Only version 1.6 has `HTTPRouteRetry` and
 /// `HTTPRouteRetryBackendTimeout`.
@@ -36,6 +36,12 @@ const RESOURCES: &str = "backendtlspolicies gatewayclasses gateways grpcroutes h
     tcproutes tlsroutes";
 
 pub(crate) fn accept(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+    // The annotation divides the classes among installations that have the same controller name.
+    let installation = &input.item["metadata"]["annotations"]["haptic.rs/controller-namespace"];
+    if !installation.is_null() && *installation != input.settings.namespace {
+        return Ok(());
+    }
+
     let parameters: Map<String, Value> = read("spec.parametersRef", &input.item["spec"]["parametersRef"])?;
     let message = "haptic has no GatewayClass parameters; remove spec.parametersRef";
     let problem = (!parameters.is_empty()).then(|| Problem::new(Reason::InvalidParameters, message));

@@ -94,7 +94,7 @@ pub(crate) struct ListenerReport {
 }
 
 /// The socket, the host name and the listener of an entry of listeners.map.
-pub(crate) type HostEntry = [String; 3];
+type HostEntry = [String; 3];
 
 /// The listeners of one object.
 struct ObjectListeners<'a> {
@@ -108,29 +108,29 @@ struct ObjectListeners<'a> {
     host_conflicts: Option<Vec<String>>,
 }
 
-pub(crate) fn gateway_host_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
+pub(crate) fn program_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let Some(gateway) = Gateway::find(translation, &metadata.id())? else { return Ok(Vec::new()) };
+    let Some(gateway) = Gateway::find(translation, &metadata.id())? else { return Ok(()) };
     report_failure(translation);
     let spec: GatewaySpec = input.spec()?;
     let id = &metadata.id();
     let owner = ListenerOwner::from_gateway(&metadata);
     let settings = &input.settings;
     ObjectListeners { id, gateway: &gateway, owner, all: &spec.listeners, settings, host_conflicts: None }
-        .program(translation)
+        .declare(translation)
 }
 
-pub(crate) fn set_host_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
+pub(crate) fn program_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let Some(set) = ListenerSet::find(translation, &metadata)? else { return Ok(Vec::new()) };
-    let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(Vec::new()) };
+    let Some(set) = ListenerSet::find(translation, &metadata)? else { return Ok(()) };
+    let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(()) };
     report_failure(translation);
     let spec = if set.problem.is_none() { input.spec()? } else { GatewaySpec::default() };
     let owner = ListenerOwner::from_set(&metadata);
     let settings = &input.settings;
     let host_conflicts = set.host_conflicts;
     ObjectListeners { id: &set.gateway, gateway: &gateway, owner, all: &spec.listeners, settings, host_conflicts }
-        .program(translation)
+        .declare(translation)
 }
 
 // === impl ParentListener ===
@@ -181,6 +181,11 @@ impl ParentListener {
 // === impl ObjectListeners ===
 
 impl ObjectListeners<'_> {
+    fn declare(&self, translation: &mut Translation) -> Result<()> {
+        let entries = self.program(translation)?;
+        translation.include("_gateway-listener-hosts", serde_json::json!({ "entries": entries }))
+    }
+
     fn program(&self, translation: &mut Translation) -> Result<Vec<HostEntry>> {
         translation.spend(self.all.len().saturating_pow(2))?;
 

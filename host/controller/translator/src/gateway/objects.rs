@@ -1,6 +1,6 @@
-//! The input of every filter, and the fields of Gateways and ListenerSets.
+//! The input of every unit, and the fields of Gateways and ListenerSets.
 
-use crate::translation::{KeyPart, Metadata, Result, parse, without_nulls};
+use crate::translation::{KeyPart, Metadata, Query, Result, Translation, parse, without_nulls};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 
@@ -8,18 +8,12 @@ use crate::gateway::sharing::SharingSettings;
 
 pub(crate) const GROUP: &str = "gateway.networking.k8s.io";
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct GatewayInput {
     /// The unit's object or key.
     pub(crate) item: Value,
-    /// The kind of a route.
-    pub(crate) kind: Option<String>,
     pub(crate) settings: GatewaySettings,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct GatewaySettings {
     /// The namespace of the installation.
     pub(crate) namespace: String,
@@ -126,6 +120,24 @@ pub(crate) enum ListenerMode {
 // === impl GatewayInput ===
 
 impl GatewayInput {
+    pub(crate) fn read(translation: &mut Translation, item: Value) -> Result<Self> {
+        let settings = GatewaySettings {
+            namespace: translation.own_namespace()?,
+            controller: translation.setting("gateway_controller")?,
+            bind_address: translation.setting("bind_address")?,
+            untrusted_tenants: translation.setting("untrusted_tenants")?,
+            unenforced_access_control: translation.setting("unenforced_access_control")?,
+            has_defaults: !translation.default_annotations().is_empty() && translation.count_vocabularies()? > 0,
+            http3: translation.get(Query::setting("http3").field(&["enabled"]))?,
+            sharing: SharingSettings::read(translation)?,
+        };
+        Ok(Self { item, settings })
+    }
+
+    pub(crate) fn kind(&self) -> &str {
+        self.item["kind"].as_str().unwrap_or_default()
+    }
+
     pub(crate) fn metadata(&self) -> Result<Metadata> {
         Ok(parse(&self.item["metadata"]).map_err(|error| format!("metadata: {error}"))?)
     }

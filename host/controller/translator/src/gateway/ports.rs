@@ -102,6 +102,7 @@ pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput) -> Re
     let mut bound_gateways: BTreeMap<u64, Vec<(String, Vec<String>)>> = BTreeMap::new();
     for PortRequest(gateway, port, addresses) in requests(translation, &input.settings)? {
         let bound_gateways = bound_gateways.entry(port).or_default();
+        translation.spend_comparisons(bound_gateways.len(), addresses.len().max(1))?;
         let overlaps = |bound_addresses: &[String]| {
             bound_addresses.is_empty() || bound_addresses.iter().any(|address| addresses.contains(address))
         };
@@ -165,12 +166,31 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput) -> Re
     Ok(())
 }
 
-/// Decides the protocol family and the validation of client certificates of one port.
-pub(crate) fn configure_port(translation: &mut Translation, input: GatewayInput) -> Result<Option<GatewayPort>> {
+/// Emits the settings of one port, and the hops from its SNI to its TLS termination.
+pub(crate) fn publish_port(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (id, number): (String, u64) = parse(&input.item)?;
-    let gateway = Gateway::find(translation, &id)?.unwrap_or_default();
-    let binding = BINDINGS.first(translation, (&id, number))?;
-    let Some(PortClaim(family, owner)) = PORT_CLAIMS.first(translation, (&id, number))? else {
+    let Some(port) = configure_port(translation, &input.settings, &id, number)? else { return Ok(()) };
+
+    if port.family == ProtocolFamily::Tls {
+        for mode in ["https", "terminate"] {
+            let hop: String = translation.get(Query::new("hop-name", "", json!([id, number, mode])))?;
+            translation.map_entry("routes.map", &format!("{}/{mode}||/", port.socket), &format!("gateway-hop:{hop}"));
+        }
+    }
+    PORTS.emit(translation, (id, number), &port);
+    Ok(())
+}
+
+/// Decides the protocol family and the validation of client certificates of one port.
+fn configure_port(
+    translation: &mut Translation,
+    settings: &GatewaySettings,
+    id: &str,
+    number: u64,
+) -> Result<Option<GatewayPort>> {
+    let gateway = Gateway::find(translation, id)?.unwrap_or_default();
+    let binding = BINDINGS.first(translation, (id, number))?;
+    let Some(PortClaim(family, owner)) = PORT_CLAIMS.first(translation, (id, number))? else {
         return Ok(None);
     };
     let message = "no pod port is assigned; a Gateway and its ListenerSets can use up to 64 ports";
@@ -192,7 +212,7 @@ pub(crate) fn configure_port(translation: &mut Translation, input: GatewayInput)
         authorities.certificates.clear();
     }
     // The rules that keep a resumed session from bypassing the validation are tested only over TCP.
-    let mut http3 = input.settings.http3 && !applies && shared.is_none();
+    let mut http3 = settings.http3 && !applies && shared.is_none();
     if http3 {
         let PodPorts { udp_in_use, .. } = translation.get(Query::setting("gateway_ports"))?;
         http3 = bind_port.is_none_or(|port| !udp_in_use.contains(&port));

@@ -1,10 +1,11 @@
 //! Translates a route of any kind. It reads the listeners that its parents emitted, and never the Gateway itself.
 
 mod access;
-mod backends;
+pub(crate) mod backends;
 mod callbacks;
 pub(crate) mod closed;
 mod converted;
+pub(crate) mod declaration;
 pub(crate) mod neighbours;
 pub(crate) mod parents;
 mod patterns;
@@ -36,11 +37,11 @@ use crate::gateway::{
 pub(super) const ATTACHED_ROUTES: Collection<(String,), bool> = Collection::new("gateway-attached-routes");
 
 /// The routes that use a backend, by the backend's name.
-const BACKEND_USERS: Collection<(String,), BackendUser<'static>> = Collection::new("_gateway-backend-users");
+pub(crate) const BACKEND_USERS: Collection<(String,), BackendUser<'static>> = Collection::new("_gateway-backend-users");
 
 /// A route whose status reports the outages of its backends.
 #[derive(Serialize)]
-struct BackendUser<'a> {
+pub(crate) struct BackendUser<'a> {
     resource: String,
     namespace: &'a str,
     name: &'a str,
@@ -48,15 +49,24 @@ struct BackendUser<'a> {
     parents: Vec<&'a Value>,
 }
 
-/// The routes of one rule. The template calls `declare_route` for each combination of a match and an item of `places`,
-/// which names a listener and the route's hosts on it.
+/// The routes of one rule. There is one for each combination of a match and a place.
 #[derive(Serialize)]
 pub(crate) struct RuleRoutes {
     matches: Vec<Match>,
-    places: Vec<Value>,
+    places: Vec<Place>,
     targets: Vec<Target>,
     /// Whether its requests must not reach another route if a validator rejects it.
     restricts_access: bool,
+}
+
+/// A listener, and a route's hosts on it.
+#[derive(Serialize)]
+struct Place {
+    /// The route's name in logs.
+    name: String,
+    listener: String,
+    hosts: Vec<String>,
+    yields: bool,
 }
 
 struct Route<'a> {
@@ -96,8 +106,8 @@ struct UsedReferences {
     cookie_domains: BTreeMap<String, BTreeSet<String>>,
 }
 
-pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> Result<Vec<RuleRoutes>> {
-    let mut route = Route::new(&input)?;
+pub(crate) fn translate(translation: &mut Translation, input: &GatewayInput) -> Result<Vec<RuleRoutes>> {
+    let mut route = Route::new(input)?;
     route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
     route.inheritance = IngressInheritance::read(translation, &route.metadata)?;
     let (mut parents, attachments) = route.attach(translation)?;
@@ -154,7 +164,7 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
 // === impl RuleRoutes ===
 
 impl RuleRoutes {
-    fn new(matches: Vec<Match>, places: Vec<Value>, targets: Vec<Target>) -> Self {
+    fn new(matches: Vec<Match>, places: Vec<Place>, targets: Vec<Target>) -> Self {
         let restricts_access =
             targets.iter().any(|target| target.restricts_access() || target.backend == CLOSED_BACKEND);
         Self { matches, places, targets, restricts_access }
@@ -165,7 +175,7 @@ impl RuleRoutes {
 
 impl<'a> Route<'a> {
     fn new(input: &'a GatewayInput) -> Result<Self> {
-        let kind = input.kind.as_deref().unwrap_or_default();
+        let kind = input.kind();
         let metadata = input.metadata()?;
         let spec = &input.item["spec"];
         let settings = &input.settings;
@@ -248,6 +258,16 @@ impl RouteScope<'_> {
         rule.publish(translation, self.route.kind, &self.route.metadata);
     }
 
+    fn places(&self, yields: bool) -> Vec<Place> {
+        let place = |attachment: &&Attachment| Place {
+            name: self.name.clone(),
+            listener: attachment.listener.clone(),
+            hosts: attachment.hosts.clone(),
+            yields,
+        };
+        self.group.iter().map(place).collect()
+    }
+
     fn routes(
         &self,
         translation: &mut Translation,
@@ -258,10 +278,6 @@ impl RouteScope<'_> {
         for (key, text) in Target::store_large(&mut targets) {
             translation.map_entry("routes.map", &key, &text);
         }
-        let places = |yields: bool| -> Vec<_> {
-            let place = |attachment: &&Attachment| json!({ "name": self.name, "listener": attachment.listener, "hosts": attachment.hosts, "yields": yields });
-            self.group.iter().map(place).collect()
-        };
         // A gRPC rule for all paths is declared twice. With a test of the content type, it wins gRPC calls over an
         // HTTPRoute on the same host. Without the test, it yields, and so gets only what no other route matches.
         let is_general =
@@ -272,7 +288,7 @@ impl RouteScope<'_> {
             let pattern = "application/grpc.*".to_owned();
             matching.tests.push(Test(Subject::Header, "content-type".to_owned(), Operator::Matches, pattern));
         }
-        let last = non_empty(others).map(|matches| RuleRoutes::new(matches, places(true), targets.clone()));
-        [RuleRoutes::new(matches, places(false), targets)].into_iter().chain(last).collect()
+        let last = non_empty(others).map(|matches| RuleRoutes::new(matches, self.places(true), targets.clone()));
+        [RuleRoutes::new(matches, self.places(false), targets)].into_iter().chain(last).collect()
     }
 }

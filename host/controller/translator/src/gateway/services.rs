@@ -155,14 +155,35 @@ fn load_balancer_ip<'a>(addresses: &'a [String], input: &GatewayInput) -> Option
     addresses.first().map(String::as_str).filter(|address| !is_annotated(address))
 }
 
+/// Emits the name of a Service that haptic has created for a Gateway.
+pub(crate) fn publish_existing(translation: &mut Translation, service: Value) -> Result<()> {
+    let metadata: crate::translation::Metadata = crate::translation::parse(&service["metadata"])?;
+    let is_owned = metadata.labels["haptic.rs/owner"].as_str().is_some_and(|owner| !owner.is_empty());
+    if let Some(gateway) = metadata.annotation("haptic.rs/gateway").and_then(Value::as_str)
+        && is_owned
+        && service["spec"]["type"] != "ExternalName"
+    {
+        EXISTING_SERVICES.emit(translation, (gateway,), &metadata.name);
+    }
+    Ok(())
+}
+
+pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+    if !needs_protection(translation, &input)? {
+        return Ok(());
+    }
+
+    translation.perform(haptic_model::translation::Action::KeepResources { snippet: "gateway-service" })
+}
+
 /// Returns whether a Gateway's Service must be protected from deletion although this render may not declare it.
 ///
 /// A Gateway that haptic does not serve keeps its Service, unless it has moved to another GatewayClass that exists. A
 /// Service that the watch has not delivered yet is protected as well.
-pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result<bool> {
+fn needs_protection(translation: &mut Translation, input: &GatewayInput) -> Result<bool> {
     let metadata = input.metadata()?;
     let settings = &input.settings;
-    let class = gateway_class(&input);
+    let class = gateway_class(input);
     let name = name(translation, settings, &metadata.id())?;
     let has_class =
         !translation.value(Query::object("gatewayclasses", &[class]).field(&["metadata", "name"])).is_null();

@@ -11,17 +11,18 @@ pub(crate) mod moving;
 #[cfg(test)]
 mod tests;
 
-use serde::Deserialize;
 use serde_json::Value;
 
 pub(crate) use self::certificates::publish_certificates;
-use crate::gateway::objects::ListenerMode;
+use crate::{
+    gateway::{claims::Gateway, objects::ListenerMode},
+    translation::{Finding, Query, Reason, Result, Translation},
+};
 
 const PUBLIC_HTTP_PORT: u64 = 80;
 
 /// The settings of an installation that has shared Gateways.
-#[derive(Default, Deserialize)]
-#[serde(default)]
+#[derive(Default)]
 pub(crate) struct SharingSettings {
     /// The Gateways as `NAMESPACE/NAME`.
     gateways: Vec<String>,
@@ -34,7 +35,41 @@ pub(crate) struct SharingSettings {
     pub(crate) ingress_status: Value,
 }
 
+/// Reports the settings that do not work with shared Gateways.
+pub(crate) fn report_settings(translation: &mut Translation) -> Result<()> {
+    for id in translation.setting::<Vec<String>>("shared_gateways")? {
+        if !Gateway::exists(translation, &id)? {
+            let message = format!("shared_gateways lists {id}, which is not a Gateway of haptic's classes");
+            let hint = "create the Gateway, or fix the name";
+            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
+        }
+    }
+
+    if !translation.get::<Vec<String>>(Query::hook("frontend-gateway"))?.is_empty() {
+        let message = "the hook frontend-gateway does not apply to the listeners on the ports of the Ingresses";
+        let hint = "move its rules to the hook routed, with the condition `{ var(txn.listener) -m found }`";
+        translation.warn(&Finding::warning(Reason::TemplateWarning, message, hint));
+    }
+    Ok(())
+}
+
 impl SharingSettings {
+    pub(super) fn read(translation: &mut Translation) -> Result<Self> {
+        let gateways: Vec<String> = translation.setting("shared_gateways")?;
+        if gateways.is_empty() {
+            return Ok(Self::default());
+        }
+
+        Ok(Self {
+            gateways,
+            http_port: translation.setting("http_port")?,
+            https_port: translation.setting("https_port")?,
+            public_https_port: translation.setting("public_https_port")?,
+            tls_passthrough: translation.setting("tls_passthrough")?,
+            ingress_status: translation.value(Query::installation("ingress_status")),
+        })
+    }
+
     pub(crate) fn includes(&self, gateway: &str) -> bool {
         self.gateways.iter().any(|id| id == gateway)
     }

@@ -168,3 +168,10 @@ fn names(reports: &[ListenerReport], is_listed: fn(&ListenerReport) -> bool) -> 
 fn pending() -> Problem {
     Problem::new(Reason::Pending, "waiting for the HAProxy pods to apply the configuration")
 }
+
+/// Records that the frontends have run, so that a missing socket has failed to bind.
+#[expect(clippy::unnecessary_wraps, reason = "every step returns a result")]
+pub(crate) fn track_binds(translation: &mut Translation) -> Result<()> {
+    TRACKS_BINDS.insert(translation, ());
+    Ok(())
+}

@@ -147,6 +147,10 @@ fn wider_wildcards(name: &str) -> impl Iterator<Item = String> {
     with_wildcards(name).filter(move |wildcard| wildcard != name)
 }
 
+/// The collections of the claimed names in each phase, by Gateway and name.
+pub(crate) const EARLY_NAMES: &str = "_gateway-early-names";
+pub(crate) const CLAIMED_NAMES: &str = "_gateway-claimed-names";
+
 // === impl ClaimPhase ===
 
 impl ClaimPhase {
@@ -156,14 +160,14 @@ impl ClaimPhase {
         parents: Collection::new("_gateway-early-parents"),
         listeners: Collection::new("_gateway-early-listeners"),
         claims: Collection::new("_gateway-early-claims"),
-        names: Collection::new("_gateway-early-names"),
+        names: Collection::new(EARLY_NAMES),
     };
     /// The phase that decides which routes are served. It sees all programmed listeners.
     const FINAL: Self = Self {
         parents: PARENTS,
         listeners: Collection::new("_gateway-named-listeners"),
         claims: Collection::new("gateway-route-hosts"),
-        names: Collection::new("_gateway-claimed-names"),
+        names: Collection::new(CLAIMED_NAMES),
     };
 
     fn for_gateway<'a>(&'a self, gateway: &'a str) -> GatewayClaims<'a> {

@@ -1,7 +1,29 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::translation::testing::{Translated, translate};
+use serde::Serialize;
 use serde_json::{Value, json};
+
+use super::{claims, class, listeners, objects::GatewayInput, ports, route};
+use crate::translation::{
+    Result, Translation,
+    testing::{Translated, record},
+};
+
+/// Runs the function of a unit. An object without a kind is an HTTPRoute.
+pub(super) fn run<O: Serialize>(
+    function: fn(&mut Translation, GatewayInput) -> Result<O>,
+    item: &Value,
+    world: &Value,
+) -> Translated {
+    let mut item = item.clone();
+    if let Some(fields) = item.as_object_mut() {
+        fields.entry("kind").or_insert("HTTPRoute".into());
+    }
+    record(world, |translation| {
+        let input = GatewayInput::read(translation, item)?;
+        function(translation, input)
+    })
+}
 
 /// The results of lookups. Each stage adds the values that it has emitted, as a render does.
 struct World(Value);
@@ -17,28 +39,30 @@ impl World {
         listeners[0].as_object_mut().unwrap().extend(listener.as_object().unwrap().clone());
         let metadata = json!({ "namespace": "edge", "name": "main" });
         let gateway = json!({ "metadata": metadata, "spec": { "gatewayClassName": "haptic", "listeners": listeners } });
-        world.run("class", &json!({ "metadata": { "name": "haptic" }, "spec": {} }));
-        world.run("claims", &gateway);
-        world.run("own_ports", &Value::Null);
-        world.0["first gateway-ports edge/main 80"] = world.run("port", &json!(["edge/main", 80])).value;
-        world.run("listeners", &gateway);
+        world.run(class::accept, &json!({ "metadata": { "name": "haptic" }, "spec": {} }));
+        world.run(claims::claim_for_gateway, &gateway);
+        world.run(ports::bind_own, &Value::Null);
+        world.run(ports::publish_port, &json!(["edge/main", 80]));
+        world.run(listeners::program_gateway, &gateway);
         world
     }
 
-    fn run(&mut self, stage: &str, item: &Value) -> Translated {
-        let settings = json!({
-            "namespace": "haptic", "controller": "haptic.rs/gateway", "untrusted_tenants": false,
-            "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
-        });
-        let input = json!({ "item": item, "kind": "HTTPRoute", "settings": settings });
-        let translated = translate(&format!("haptic_gateway_{stage}"), &input, &self.0);
+    fn run<O: Serialize>(
+        &mut self,
+        function: fn(&mut Translation, GatewayInput) -> Result<O>,
+        item: &Value,
+    ) -> Translated {
+        let translated = run(function, item, &self.0);
         translated.publish(&mut self.0);
         translated
     }
 
     fn route(&mut self, namespace: &str, mut spec: Value) -> Translated {
         spec["parentRefs"] = json!([{ "namespace": "edge", "name": "main" }]);
-        self.run("route", &json!({ "metadata": { "namespace": namespace, "name": "web" }, "spec": spec }))
+        self.run(
+            |translation, input| route::translate(translation, &input),
+            &json!({ "metadata": { "namespace": namespace, "name": "web" }, "spec": spec }),
+        )
     }
 }
 
@@ -144,4 +168,27 @@ fn a_rule_pays_for_each_pair_of_a_match_and_a_backend() {
 #[test]
 fn a_long_name_has_a_limited_number_of_wildcards() {
     assert!(super::permissions::with_wildcards(&"a.".repeat(100_000)).count() < 300);
+}
+
+#[test]
+fn a_failed_route_is_closed_only_if_it_is_protected() {
+    let close = |filter: &str, path: Value| {
+        let rule = json!({ "matches": [{ "path": path }], "filters": [{ "type": filter }] });
+        let spec = json!({ "parentRefs": [{ "name": "main" }], "hostnames": ["a.test"], "rules": [rule] });
+        let mut world = World::with_listener(json!({})).0;
+        world["item  metadata namespace"] = json!("edge");
+        world["item  spec hostnames"] = spec["hostnames"].clone();
+        world["item "] =
+            json!({ "kind": "HTTPRoute", "metadata": { "namespace": "edge", "name": "web" }, "spec": spec });
+        record(&world, route::closed::close)
+    };
+    let whole_host = "closed-paths.map edge|a.test/ true".to_owned();
+
+    assert_eq!(close("CORS", json!({ "value": "/a" })).entries(), [""; 0]);
+
+    let known = close("ExternalAuth", json!({ "value": "/a" }));
+    assert!(known.entries().iter().any(|entry| entry.contains("|a.test|/a/ haptic-closed")), "{:?}", known.entries());
+    assert!(!known.entries().contains(&whole_host) && known.fallback_entries().contains(&whole_host));
+
+    assert!(close("ExternalAuth", json!({ "type": "Unknown" })).entries().contains(&whole_host));
 }

@@ -16,14 +16,6 @@ use crate::options::{CertificateMode, Options, Satisfy};
 /// The options that a canary's backend does not take from the main Ingress.
 pub(super) const BALANCE_OPTIONS: [&str; 2] = ["load-balance", "hash-by"];
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct CanaryInput {
-    metadata: Metadata,
-    spec: Option<Spec>,
-    summary: IngressSummary,
-}
-
 /// One path of a canary.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct CanaryPath {
@@ -35,13 +27,15 @@ pub(super) struct CanaryPath {
 }
 
 /// Emits the paths of a canary, so that the main Ingresses of its namespace can read them.
-pub(crate) fn publish_paths(
+pub(super) fn publish_paths(
     translation: &mut Translation,
-    CanaryInput { metadata, spec, summary }: CanaryInput,
+    metadata: &Metadata,
+    spec: &Spec,
+    summary: &IngressSummary,
 ) -> Result<()> {
-    translation.spend_copies(spec.iter().flat_map(Spec::paths).count(), &(&summary.options, &summary.protection))?;
+    translation.spend_copies(spec.paths().count(), &(&summary.options, &summary.protection))?;
 
-    for (host, path) in spec.iter().flat_map(Spec::host_paths) {
+    for (host, path) in spec.host_paths() {
         let Some(service) = ServiceRef::parse(&path.backend) else { continue };
         if summary.services.get(&service.name).is_some_and(|service| service.restricts) {
             let message =

@@ -1,4 +1,4 @@
-//! Everything that the snippet `ingress` declares for one Ingress, with or without annotations.
+//! Declares the backends, map entries and certificates of one Ingress. An error costs only its part.
 
 mod admission;
 mod outline;
@@ -7,103 +7,124 @@ mod tls;
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Collection, Metadata, Result, Translation};
-use serde::{Deserialize, Serialize};
+use haptic_model::translation::Action;
+use serde_json::json;
 
 use self::{
-    admission::{AppliedAnnotations, IngressAnnotations},
-    routes::{Part, RouteBuilder, UsedBackend},
-    tls::Certificate,
+    admission::{AllowedFeatures, AppliedAnnotations, IngressAnnotations, check_printable},
+    routes::RouteBuilder,
 };
 use super::{
-    Spec,
-    facts::{HostFacts, NamespaceHosts},
+    Ingress, Spec,
+    facts::NamespaceHosts,
     guards::{CloseCondition, IngressPathCloser, closed_routes},
-    plan, sharing,
+    owners, plan, sharing,
 };
-use crate::{backends::rules::BackendRules, entries::Encoder, is_default, options::OptionMap};
+use crate::{
+    annotations::labels,
+    backends::rules::BackendRules,
+    entries::Encoder,
+    policies::ingress::{AppliedPolicies, Reporting},
+    translation::{Collection, Metadata, Result, Translation},
+};
 
 /// The aliases and redirecting names of each Ingress, by its namespace and name.
-const EXTRA_HOSTS: Collection<(String, String), String> = Collection::new("_ingress-extra-hosts");
+pub(super) const EXTRA_HOSTS: Collection<(String, String), String> = Collection::new("_ingress-extra-hosts");
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
-pub(crate) struct DeclarationInput {
-    metadata: Metadata,
-    spec: Option<Spec>,
-    /// The facts about the host of each rule. `None` without the library `annotations`.
-    facts: Option<Vec<HostFacts>>,
-    /// `None` if no annotation, default, policy or fact concerns the Ingress.
-    annotations: Option<IngressAnnotations>,
-    normalize_paths: bool,
-    untrusted_tenants: bool,
-    tls_passthrough: bool,
-    needs_outline: bool,
-}
+/// The Ingresses by the keys of their hosts, to find those that several namespaces share.
+pub(crate) const HOST_USERS: &str = "_ingress-host-users";
 
-#[derive(Serialize)]
-pub(crate) struct Declarations {
-    /// The rules that all backends have. If they cannot be printed, the whole Ingress fails.
-    #[serde(skip_serializing_if = "is_default")]
-    rules: BackendRules,
-    backends: Vec<UsedBackend>,
-    parts: Vec<Part>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    certificates: Vec<Certificate>,
-    /// The aliases and redirecting names, each with the host whose certificate it needs.
-    #[serde(skip_serializing_if = "is_default")]
-    extra_hosts: BTreeMap<String, String>,
-    /// One key for each host, which is used to detect hosts that several namespaces share.
-    host_keys: Vec<Vec<String>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    outline: Option<serde_json::Value>,
-}
+pub(crate) fn declare(translation: &mut Translation, ingress: Ingress) -> Result<()> {
+    let Ingress { mut metadata, spec: mut given_spec } = ingress;
+    let untrusted_tenants: bool = translation.setting("untrusted_tenants")?;
+    if untrusted_tenants {
+        given_spec = owners::remove_foreign_hosts(translation, &metadata, &given_spec)?;
+    }
+    let spec = &Spec::read(&given_spec)?;
 
-pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) -> Result<Declarations> {
-    let DeclarationInput { ref metadata, normalize_paths, untrusted_tenants, tls_passthrough, .. } = input;
-    let spec = &input.spec.unwrap_or_default();
-    let has_facts = input.facts.is_some();
-    let hosts = &NamespaceHosts::new(&metadata.namespace, spec, input.facts.unwrap_or_default());
-    let mut given = input.annotations;
-    let [annotations, default_annotations]: &[OptionMap; 2] =
-        &given.as_mut().map(IngressAnnotations::take_texts).unwrap_or_default();
-    let path_closer = IngressPathCloser { spec, hosts, annotations, default_annotations, has_facts, normalize_paths };
-    let mut applied = match given {
-        Some(given) => given.apply(
-            translation,
-            &path_closer,
-            admission::AllowedFeatures { passthrough: tls_passthrough, directives: !untrusted_tenants },
-        )?,
-        None => AppliedAnnotations::default(),
+    labels::report(translation, &metadata)?;
+    let own_annotations = metadata.take_annotations();
+    let metadata = &metadata;
+    let has_annotations = !own_annotations.is_empty();
+    let policies = AppliedPolicies::read(translation, metadata, own_annotations, Reporting::Findings)?;
+
+    let has_facts = translation.count_vocabularies()? > 0;
+    let hosts = &if has_facts {
+        NamespaceHosts::read(translation, &metadata.namespace, spec)?
+    } else {
+        NamespaceHosts::for_namespace(&metadata.namespace)
     };
-    let own =
-        input.needs_outline.then(|| applied.context.as_mut().map(plan::PlanContext::keep_options).unwrap_or_default());
-    let mut plan = plan::build(translation, metadata, spec, hosts, applied.context.take(), !untrusted_tenants)?;
+    let closer = IngressPathCloser {
+        spec,
+        hosts,
+        annotations: &policies.annotations,
+        default_annotations: &translation.default_annotations(),
+        has_facts,
+        normalize_paths: translation.setting("normalize_paths")?,
+    };
+
+    let allowed =
+        AllowedFeatures { passthrough: translation.setting("tls_passthrough")?, directives: !untrusted_tenants };
+    let has_options = has_annotations || policies.exist || hosts.has_facts() || translation.has_options_for_all()?;
+    let mut applied = AppliedAnnotations::default();
+    if has_options {
+        let annotations = IngressAnnotations::read(translation, metadata, &closer, &policies)?;
+        applied = annotations.apply(translation, &closer, allowed)?;
+    }
+
+    let needs_outline: bool = translation.setting("_ingress_outlines")?;
+    let own_options =
+        needs_outline.then(|| applied.context.as_mut().map(plan::PlanContext::keep_options).unwrap_or_default());
+    let mut plan = plan::build(translation, metadata, spec, hosts, applied.context.take(), allowed.directives)?;
     if applied.is_closed && plan.annotated.is_none() {
-        path_closer.close(translation, CloseCondition::Now)?;
+        closer.close(translation, CloseCondition::Now)?;
         translation.warn(&closed_routes());
     }
+
     translation.spend_names(spec.count_certificate_hosts())?;
     translation.spend_copies(plan.paths.len(), &applied.backend)?;
-    let certificates = tls::certificates(&path_closer, &applied, plan.annotated.as_ref());
-    let outline = own.map(|own| outline::build(translation, &plan, &applied, &own, &certificates)).transpose()?;
-    let extra_hosts =
-        plan.annotated.as_mut().map(|annotated| std::mem::take(&mut annotated.extra_hosts)).unwrap_or_default();
-    let is_compared = !untrusted_tenants && !applied.is_canary;
-    let host_keys = if is_compared { sharing::host_keys(spec, extra_hosts.keys()) } else { Vec::new() };
-    for host in extra_hosts.keys().filter(|_| is_compared) {
-        EXTRA_HOSTS.emit(translation, (&metadata.namespace, &metadata.name), host);
+    let certificates = tls::certificates(&closer, &applied, plan.annotated.as_ref());
+    if let Some(own_options) = own_options {
+        let outline = outline::build(translation, &plan, &applied, &own_options, &certificates)?;
+        translation.include("_ingress-outline", json!({ "outline": outline }))?;
     }
-    let mut builder = RouteBuilder::new(metadata, &applied, Encoder::for_ingress(normalize_paths));
-    builder.add_plan(translation, plan)?;
+
+    let extra_hosts = plan.annotated.as_mut().map(|annotated| std::mem::take(&mut annotated.extra_hosts));
+    let extra_hosts = extra_hosts.unwrap_or_default();
+    if !untrusted_tenants && !applied.is_canary {
+        publish_hosts(translation, metadata, spec, &extra_hosts)?;
+    }
+
+    let mut routes = RouteBuilder::new(metadata, &applied, Encoder::for_ingress(closer.normalize_paths));
+    routes.add_plan(translation, plan)?;
     if let Some(backend) = &applied.passthrough {
-        tls::report_unused(translation, spec, annotations);
-        builder.add_passthrough(spec, backend);
-    } else if tls_passthrough && !applied.is_canary {
+        tls::report_unused(translation, spec, closer.annotations);
+        routes.add_passthrough(spec, backend);
+    } else if allowed.passthrough && !applied.is_canary {
         tls::claim_connections(translation, spec);
     }
-    let rules = BackendRules::for_backend(&applied.backend, applied.haproxy);
-    let RouteBuilder { backends, parts, .. } = builder;
-    Ok(Declarations { rules, backends, parts, certificates, extra_hosts, host_keys, outline })
+
+    // These rules apply to every path, so an error in them fails the whole Ingress.
+    check_printable(translation, &BackendRules::for_backend(&applied.backend, applied.haproxy))?;
+    routes.declare(translation)?;
+    for certificate in &certificates {
+        certificate.declare(translation, &given_spec, &extra_hosts, &applied)?;
+    }
+    Ok(())
+}
+
+/// Emits the hosts of an Ingress, so that later stages can compare it with other namespaces' Ingresses for them.
+fn publish_hosts(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    spec: &Spec,
+    extra_hosts: &BTreeMap<String, String>,
+) -> Result<()> {
+    for key in &sharing::host_keys(spec, extra_hosts.keys()) {
+        translation.perform(Action::EmitItem { collection: HOST_USERS, key })?;
+    }
+    for host in extra_hosts.keys() {
+        EXTRA_HOSTS.emit(translation, (&metadata.namespace, &metadata.name), host);
+    }
+    Ok(())
 }

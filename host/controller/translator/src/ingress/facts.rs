@@ -35,13 +35,13 @@ pub(super) enum HostFact {
 }
 
 /// The facts about one host, the oldest first.
-#[derive(Clone, Default, Deserialize)]
+#[derive(Clone, Default)]
 pub(crate) struct HostFacts(Vec<HostFact>);
 
 /// The hosts of one namespace.
 pub(crate) struct NamespaceHosts<'a> {
     pub(super) namespace: &'a str,
-    /// The facts that the template has passed with the input.
+    /// The facts about the hosts of one Ingress's rules.
     known: BTreeMap<&'a str, HostFacts>,
 }
 
@@ -119,9 +119,17 @@ impl HostFacts {
 // === impl NamespaceHosts ===
 
 impl<'a> NamespaceHosts<'a> {
-    /// Creates the lookup for a namespace. `rule_facts` has the facts for each rule of `spec`, or is empty.
-    pub(crate) fn new(namespace: &'a str, spec: &'a Spec, rule_facts: Vec<HostFacts>) -> Self {
-        Self { namespace, known: spec.hosts().zip(rule_facts).collect() }
+    /// Reads the facts about the hosts of an Ingress.
+    pub(super) fn read(translation: &mut Translation, namespace: &'a str, spec: &'a Spec) -> Result<Self> {
+        let mut known = BTreeMap::new();
+        for host in spec.hosts().collect::<BTreeSet<_>>() {
+            known.insert(host, HostFacts(HOST_FACTS.all(translation, (namespace, host))?));
+        }
+        Ok(Self { namespace, known })
+    }
+
+    pub(super) fn has_facts(&self) -> bool {
+        self.known.values().any(|facts| !facts.0.is_empty())
     }
 
     pub(super) fn for_namespace(namespace: &'a str) -> Self {

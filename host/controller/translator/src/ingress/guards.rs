@@ -3,30 +3,13 @@
 
 use crate::translation::{Finding, Reason, Result, Translation};
 use route_model::{Match, PathType, text};
-use serde::Deserialize;
 
-use super::{
-    Path, Spec,
-    facts::{HostFacts, NamespaceHosts},
-};
+use super::{Path, Spec, facts::NamespaceHosts};
 use crate::closing::{ClosedRequests, close_route, guard_all_spellings};
 use crate::{annotations::restricting::suggests_restriction, options::OptionMap};
 
-/// The number of paths that are closed one by one, counted for each name. It keeps the result within the output limit.
+/// The number of paths that are closed one by one, counted for each name.
 const MAX_PATHS: usize = 20_000;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ClosingInput {
-    namespace: String,
-    spec: Option<Spec>,
-    annotations: OptionMap,
-    default_annotations: OptionMap,
-    /// The facts about the host of each rule. `None` without the library `annotations`.
-    facts: Option<Vec<HostFacts>>,
-    normalize_paths: bool,
-    when: CloseCondition,
-}
 
 /// What is needed to close the paths of an Ingress.
 pub(super) struct IngressPathCloser<'a> {
@@ -39,8 +22,7 @@ pub(super) struct IngressPathCloser<'a> {
     pub(super) normalize_paths: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum CloseCondition {
     Now,
     Failed,
@@ -48,41 +30,8 @@ pub(super) enum CloseCondition {
     FailedAndRestricted,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct FailedPath {
-    namespace: String,
-    /// The hosts on which the path's match is unknown, so that everything below its literal start must be closed.
-    hosts: Vec<String>,
-    path: String,
-}
-
-/// Returns whether it has declared anything.
-pub(crate) fn close(translation: &mut Translation, input: ClosingInput) -> Result<bool> {
-    let ClosingInput { ref annotations, ref default_annotations, normalize_paths, when, .. } = input;
-    let spec = &input.spec.unwrap_or_default();
-    let has_facts = input.facts.is_some();
-    let hosts = &NamespaceHosts::new(&input.namespace, spec, input.facts.unwrap_or_default());
-    IngressPathCloser { spec, hosts, annotations, default_annotations, has_facts, normalize_paths }
-        .close(translation, when)
-}
-
-/// Reports a path as closed, and closes everything under its literal start on the given hosts.
-#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn close_failed(
-    translation: &mut Translation,
-    FailedPath { namespace, hosts, path }: FailedPath,
-) -> Result<()> {
-    for host in &hosts {
-        close_route(translation, &namespace, ClosedRequests::Prefix { host, path: &path });
-        guard_all_spellings(translation, host);
-    }
-    translation.warn(&closed_routes());
-    Ok(())
-}
-
 /// Returns whether the name or the text of an annotation or of a default suggests that it restricts access.
-pub(super) fn has_restriction(annotations: &OptionMap, defaults: &OptionMap) -> bool {
+pub(crate) fn has_restriction(annotations: &OptionMap, defaults: &OptionMap) -> bool {
     let mut all = annotations.iter().chain(defaults.iter().filter(|(key, _)| !annotations.contains_key(*key)));
     all.any(|(key, value)| suggests_restriction(key, value))
 }
@@ -93,10 +42,9 @@ pub(super) fn closed_routes() -> Finding {
 }
 
 impl IngressPathCloser<'_> {
-    /// Returns whether it has declared anything.
-    pub(super) fn close(&self, translation: &mut Translation, when: CloseCondition) -> Result<bool> {
+    pub(super) fn close(&self, translation: &mut Translation, when: CloseCondition) -> Result<()> {
         if when == CloseCondition::FailedAndRestricted && !has_restriction(self.annotations, self.default_annotations) {
-            return Ok(false);
+            return Ok(());
         }
         let Self { spec, hosts, has_facts, .. } = *self;
         let mut rules: Vec<_> = spec.rules().map(|rule| (rule.host().to_owned(), Some(rule))).collect();
@@ -131,12 +79,7 @@ impl IngressPathCloser<'_> {
             }
             Ok(())
         };
-        if when == CloseCondition::Now {
-            declare(translation)?;
-        } else {
-            translation.on_failure(declare)?;
-        }
-        Ok(true)
+        if when == CloseCondition::Now { declare(translation) } else { translation.on_failure(declare) }
     }
 
     fn close_path(&self, translation: &mut Translation, host: &str, path: &Path, has_patterns: bool) {

@@ -4,6 +4,8 @@
 //! Each mark is a key of the collection `ingress-host-marks`. An Ingress reads only the keys and the oldest value, so
 //! that its cost does not grow with the number of Ingresses on the host.
 
+use std::collections::BTreeSet;
+
 use crate::translation::{Collection, Finding, KeyPart, Metadata, Reason, Result, Translation};
 use route_model::Block;
 use serde::{Deserialize, Serialize};
@@ -29,8 +31,8 @@ enum HostMark {
 impl KeyPart<Self> for HostMark {}
 
 /// The namespace, the host and the mark of each key for the hosts of an Ingress and their wildcards.
-#[derive(Default, Deserialize)]
-pub(super) struct HostMarks(Vec<Vec<(String, String, HostMark)>>);
+#[derive(Default)]
+pub(super) struct HostMarks(Vec<(String, String, HostMark)>);
 
 /// Emits the marks of an Ingress. `own` has its options without the defaults.
 pub(super) fn publish(
@@ -57,8 +59,17 @@ pub(super) fn publish(
 }
 
 impl HostMarks {
+    pub(super) fn read(translation: &mut Translation, namespace: &str, spec: &Spec) -> Result<Self> {
+        let mut keys = Vec::new();
+        for host in spec.hosts().collect::<BTreeSet<_>>() {
+            keys.extend(MARKS.keys(translation, (namespace, host))?);
+            keys.extend(MARKS.keys(translation, (namespace, parent_wildcard(host)))?);
+        }
+        Ok(Self(keys))
+    }
+
     pub(super) fn count(&self) -> usize {
-        self.0.iter().map(Vec::len).sum()
+        self.0.len()
     }
 
     pub(super) fn is_regex(&self, host: &str) -> bool {
@@ -105,7 +116,7 @@ impl HostMarks {
     }
 
     fn find(&self, host: &str, mark: HostMark) -> Option<&(String, String, HostMark)> {
-        self.0.iter().flatten().find(|key| key.1 == host && key.2 == mark)
+        self.0.iter().find(|key| key.1 == host && key.2 == mark)
     }
 }
 

@@ -1,12 +1,12 @@
 //! Gives each host name to one namespace, for the setting `untrusted_tenants`. The empty name stands for rules without
 //! a host.
 
-use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation, non_empty};
+use crate::translation::{Collection, Finding, Metadata, Reason, Result, Translation, non_empty, parse};
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Spec, Tls, parent_wildcard, redirects::www_counterpart};
+use super::{Ingress, Spec, Tls, parent_wildcard, redirects::www_counterpart, summary::SUMMARIES};
 use crate::options::{OptionMap, Options, is_on};
 
 /// The claims of Ingresses and of routes on the shared ports, by host name.
@@ -21,21 +21,6 @@ pub(crate) const CLAIMED_HOSTS: Collection<(String, String), Vec<String>> = Coll
 /// The namespace that owns each claimed host name, by that name.
 pub(crate) const OWNERS: Collection<(String,), String> = Collection::new("ingress-host-owners");
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ClaimInput {
-    metadata: Metadata,
-    spec: Option<Spec>,
-    options: Option<Options>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct SpecInput {
-    metadata: Metadata,
-    spec: OptionMap,
-}
-
 /// The claim of an object to a host name.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Claim {
@@ -45,9 +30,12 @@ pub(crate) struct Claim {
     has_default: bool,
 }
 
-pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, options }: ClaimInput) -> Result<()> {
-    let spec = spec.unwrap_or_default();
+pub(crate) fn claim(translation: &mut Translation, Ingress { metadata, spec }: Ingress) -> Result<()> {
+    let spec = Spec::read(&spec)?;
+    let options: Option<Options> =
+        SUMMARIES.first_field(translation, (&metadata.namespace, &metadata.name), "options")?;
     let options = options.unwrap_or_default();
+
     let hosts = spec.served_hosts();
     let mut redirected = options.redirect_from.unwrap_or_default();
     redirected.extend(
@@ -69,7 +57,8 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
 
 /// Emits the namespace that owns a host name. The oldest claim wins, whether it is for the name or for a wildcard that
 /// covers it.
-pub(crate) fn decide_owner(translation: &mut Translation, host: String) -> Result<()> {
+pub(crate) fn decide_owner(translation: &mut Translation, key: Value) -> Result<()> {
+    let (host,): (String,) = parse(&key)?;
     let wildcard = if host.is_empty() || host.starts_with('.') { host.clone() } else { parent_wildcard(&host) };
     let wider = CLAIMS.first(translation, (&wildcard,))?;
     let widest = CLAIMS.first(translation, ("",))?;
@@ -103,10 +92,8 @@ fn domain_claims(translation: &mut Translation, host: &str) -> Result<Vec<Claim>
 }
 
 /// Returns the spec with the rules and certificates for the hosts that the namespace owns.
-pub(crate) fn remove_foreign_hosts(
-    translation: &mut Translation,
-    SpecInput { metadata, mut spec }: SpecInput,
-) -> Result<OptionMap> {
+pub(crate) fn remove_foreign_hosts(translation: &mut Translation, metadata: &Metadata, spec: &Value) -> Result<Value> {
+    let mut spec = parse::<Option<OptionMap>>(spec).map_err(|error| format!("spec: {error}"))?.unwrap_or_default();
     let mut foreign = CLAIMED_HOSTS.first(translation, (&metadata.namespace, &metadata.name))?.unwrap_or_default();
     foreign.retain(|host| {
         let owner = OWNERS.find(translation, (host,)).unwrap_or_default();
@@ -144,7 +131,7 @@ pub(crate) fn remove_foreign_hosts(
         spec.clear();
     }
     spec.extend([("rules".to_owned(), rules.into()), ("tls".to_owned(), certificates.into())]);
-    Ok(spec)
+    Ok(spec.into())
 }
 
 impl Claim {
@@ -173,7 +160,7 @@ mod tests {
                 format!("first _ingress-domain-claims *.test {route}"): claim(route, "2021"),
                 format!("collected ingress-host-claims {host}"): [claim("own", age)],
             });
-            let decision = translate("haptic_ingress_host_owner", &json!(host), &world);
+            let decision = translate(super::decide_owner, &json!([host]), &world);
             assert_eq!(decision.emitted("ingress-host-owners"), [expected], "{route} {host} {age}");
         }
     }

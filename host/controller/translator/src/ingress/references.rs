@@ -24,7 +24,8 @@ use crate::{
 };
 
 /// The `policy` of each backend that all Ingresses share, by namespace, Service, port and the end of its name.
-const SHARED_SERVICES: Collection<(String, String, u64, String), Value> = Collection::new("annotation-services");
+pub(crate) const SHARED_SERVICES: Collection<(String, String, u64, String), Value> =
+    Collection::new("annotation-services");
 
 /// The references of one namespace.
 #[derive(Clone, Copy)]

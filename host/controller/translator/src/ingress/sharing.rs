@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::translation::{Collection, Metadata, Result, Translation};
 use route_model::text;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use super::Spec;
+use super::{Ingress, Spec, declarations::EXTRA_HOSTS};
 
 /// The paths of all Ingresses, by domain, first label, each segment and `/`.
 const PATHS: Collection<Vec<String>, SharedPath<'static>> = Collection::new("ingress-paths");
@@ -15,14 +15,6 @@ const PATHS: Collection<Vec<String>, SharedPath<'static>> = Collection::new("ing
 const OWN_PATHS: Collection<(String, String), OwnPaths<'static>> = Collection::new("ingress-own-paths");
 
 const MAX_SEGMENTS: usize = 8;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct SharingInput {
-    metadata: Metadata,
-    spec: Option<Spec>,
-    extra_hosts: Vec<String>,
-}
 
 /// The age of an Ingress, the keys above its paths, and the keys below them. Each key comes with its route, and a key
 /// below also with the start of its paths.
@@ -54,12 +46,10 @@ pub(super) fn host_keys<'a>(spec: &'a Spec, extra_hosts: impl Iterator<Item = &'
 /// Emits each path under the key `DOMAIN, LABEL, SEGMENT…, /`. It also emits the keys of the paths that contain the
 /// Ingress's paths or lie below them. The comparison reads only those keys, so it stays cheap on a host with many
 /// tenants.
-#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn publish_shared_paths(
-    translation: &mut Translation,
-    SharingInput { metadata, spec, extra_hosts }: SharingInput,
-) -> Result<()> {
-    let spec = spec.unwrap_or_default();
+pub(crate) fn publish_shared_paths(translation: &mut Translation, Ingress { metadata, spec }: Ingress) -> Result<()> {
+    let spec = Spec::read(&spec)?;
+    let extra_hosts = EXTRA_HOSTS.all(translation, (&metadata.namespace, &metadata.name))?;
+
     let own = spec.host_paths().map(|(host, path)| (host, path.text(), path.path_type == "Exact"));
     let paths = own
         .chain(extra_hosts.iter().map(|host| (&**host, "/".to_owned(), false)))

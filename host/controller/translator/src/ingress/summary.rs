@@ -8,15 +8,16 @@ use crate::translation::{
 use route_model::regex;
 use serde::{Deserialize, Serialize};
 
-use super::{Spec, facts, guards, marks};
+use super::{Ingress, Spec, canary, facts, guards, marks};
 use crate::{
     address_lists::config_maps,
     alternatives::satisfy,
-    annotations::{self, AnnotationSettings, Origin, Table},
+    annotations::{self, AnnotationSettings, Origin, Table, defaults::DEFAULT_OPTIONS, unhandled},
     options::{OptionMap, Options, ProxyProtocol, is_on, restricts_access},
+    policies::ingress::{AppliedPolicies, Reporting, has_policies},
 };
 
-/// The summary of each Ingress, which the snippet `_annotations-reader` emits, by namespace and name.
+/// The summary of each Ingress, by namespace and name.
 pub(crate) const SUMMARIES: Collection<(String, String), IngressSummary> = Collection::new("ingress-options");
 
 /// The options that take part in access control without restricting it themselves, and need to read the request.
@@ -45,7 +46,7 @@ pub(crate) struct SummaryInput {
 #[serde(default)]
 pub(crate) struct IngressSummary {
     /// The options with all defaults. `None` for a plain Ingress.
-    pub(super) options: Option<Options>,
+    pub(crate) options: Option<Options>,
     /// The options of a plain Ingress, which it needs if its host has a canary or a client CA, and those of a canary.
     #[serde(skip_serializing_if = "Options::is_empty")]
     pub(super) own: Options,
@@ -83,6 +84,37 @@ pub(super) struct ServiceSummary {
     pub(super) closed: bool,
     /// Whether one of the Service's own keys restricts access.
     pub(super) restricts: bool,
+}
+
+/// Reports the findings of the annotations of an Ingress, and emits their summary.
+pub(crate) fn publish(translation: &mut Translation, Ingress { mut metadata, spec }: Ingress) -> Result<()> {
+    let own_annotations = metadata.take_annotations();
+    let policies = AppliedPolicies::read(translation, &metadata, own_annotations, Reporting::Silent)?;
+    let mut annotations = policies.annotations.clone();
+    annotations.retain(|key, _| !key.starts_with("kubectl.kubernetes.io/"));
+
+    let input = SummaryInput {
+        metadata: metadata.clone(),
+        spec: Some(Spec::read(&spec)?),
+        claimed: translation.claimed_annotations()?,
+        tables: Table::read_for_keys(translation, &annotations)?,
+        annotations,
+        defaults: DEFAULT_OPTIONS.first(translation, ())?.unwrap_or_default(),
+        default_annotations: translation.default_annotations(),
+        settings: AnnotationSettings::read(translation)?,
+    };
+    let mut summary = read(translation, input)?;
+    summary.closed |= policies.is_closed;
+    summary.guarded |= policies.is_closed;
+    SUMMARIES.emit(translation, (&metadata.namespace, &metadata.name), &summary);
+
+    if summary.is_canary() {
+        let is_unenforced = unhandled::report(translation, &policies.annotations, &summary.handled)?;
+        if !is_unenforced && !summary.closed {
+            canary::publish_paths(translation, &metadata, &Spec::read(&spec)?, &summary)?;
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result<IngressSummary> {
@@ -139,7 +171,35 @@ fn service_annotations(
 }
 
 impl IngressSummary {
-    pub(super) fn is_canary(&self) -> bool {
+    /// Returns the summary of an Ingress whose annotations could not be read.
+    pub(super) fn failed(annotations: &OptionMap) -> Self {
+        let handled = annotations.keys().cloned().collect();
+        Self { options: Some(Options::default()), closed: true, guarded: true, handled, ..Self::default() }
+    }
+
+    /// Returns whether the Ingress may restrict access beyond `default_annotations`, which routes get too.
+    pub(crate) fn has_own_restriction(
+        &self,
+        translation: &mut Translation,
+        metadata: &Metadata,
+        annotations: &OptionMap,
+    ) -> Result<bool> {
+        if !self.guarded || self.closed || translation.default_annotations().is_empty() {
+            return Ok(self.guarded);
+        }
+        if self.services.values().any(|service| service.restricts)
+            || has_policies(translation, &metadata.namespace, &metadata.name, annotations)
+        {
+            return Ok(true);
+        }
+
+        let tables = Table::read_for_keys(translation, annotations)?;
+        Ok(annotations.keys().filter_map(|key| key.rsplit('/').next()).any(|name| {
+            name.ends_with("snippet") || name.starts_with("config-") || tables.iter().any(|table| table.restricts(name))
+        }))
+    }
+
+    pub(crate) fn is_canary(&self) -> bool {
         self.has(|options| options.canary)
     }
 

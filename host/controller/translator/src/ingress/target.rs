@@ -5,7 +5,6 @@ use route_model::{
     Affinity, Block, Canary, Destination, ErrorPages, Filters, FixedResponse, Limits, Lookup, Match, Policy,
     Replacements, Target, text,
 };
-use serde::Deserialize;
 
 use super::{ServiceRef, access, headers, references::ResolvedReferences, variables::PolicyTexts};
 use crate::{
@@ -54,8 +53,6 @@ pub(crate) struct Host {
     pub(crate) has_client_ca: bool,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct TargetSettings {
     pub(crate) https_redirect: bool,
     pub(crate) public_https_port: u64,

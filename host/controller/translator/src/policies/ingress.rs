@@ -1,12 +1,12 @@
 //! Applies policies to an Ingress. Their fields replace its annotations, and keep their types.
 
 use crate::translation::{
-    FIX_ANNOTATION, Finding, Query, Reason, Result, Translation, distinct,
-    policies::{self, Level, MAX_POLICIES, POLICY_ANNOTATION},
+    FIX_ANNOTATION, Finding, Metadata, PartLabel, Reason, Result, Translation, distinct,
+    policies::{self, Level, MAX_POLICIES, POLICY_ANNOTATION, TARGETS},
     to_text,
 };
 use route_model::text;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::{
     POLICIES, lists,
@@ -19,28 +19,63 @@ use crate::{
     options::{OptionMap, Options, is_cumulative},
 };
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct IngressPolicyInput {
-    namespace: String,
-    name: String,
-    annotations: OptionMap,
-    /// Whether this unit reports the findings. Two units read each Ingress.
-    reports: bool,
+/// Whether a unit reports the findings of the policies. Two units read each Ingress.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Reporting {
+    Findings,
+    Silent,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub(crate) struct AppliedPolicies {
     /// The merged annotations, without `haptic.rs/route-policy`. Code that still sees that key treats it as unenforced
     /// access control, and closes the routes.
-    annotations: OptionMap,
-    closed: bool,
-    named: Vec<String>,
+    pub(crate) annotations: OptionMap,
+    pub(crate) exist: bool,
+    pub(crate) is_closed: bool,
+    pub(crate) named: Vec<String>,
 }
 
-pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) -> Result<AppliedPolicies> {
-    let IngressPolicyInput { namespace, name, mut annotations, reports } = input;
-    let claimed = translation.get::<Vec<String>>(Query::hook("handled-annotations"))?;
+impl AppliedPolicies {
+    /// Lays the policies of an Ingress over its annotations. If that fails, they close its routes.
+    pub(crate) fn read(
+        translation: &mut Translation,
+        metadata: &Metadata,
+        annotations: OptionMap,
+        reporting: Reporting,
+    ) -> Result<Self> {
+        if !has_policies(translation, &metadata.namespace, &metadata.name, &annotations) {
+            return Ok(Self { annotations, ..Self::default() });
+        }
+
+        let label = PartLabel::new("the list of its RoutePolicies");
+        let applied =
+            translation.try_part(label, |translation| apply(translation, metadata, annotations.clone(), reporting))?;
+        Ok(applied.unwrap_or(Self { annotations, exist: true, is_closed: true, named: Vec::new() }))
+    }
+}
+
+/// Returns whether a policy targets the Ingress, or the Ingress names one.
+pub(crate) fn has_policies(
+    translation: &mut Translation,
+    namespace: &str,
+    name: &str,
+    annotations: &OptionMap,
+) -> bool {
+    TARGETS.contains(translation, (namespace, "ingress", name))
+        || annotations.contains_key(&[PREFIX, POLICY_ANNOTATION].concat())
+}
+
+fn apply(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    mut annotations: OptionMap,
+    reporting: Reporting,
+) -> Result<AppliedPolicies> {
+    let namespace = metadata.namespace.clone();
+    let name = &metadata.name;
+    let reports = reporting == Reporting::Findings;
+    let claimed = translation.claimed_annotations()?;
     let mut findings = Vec::new();
     let key = [PREFIX, POLICY_ANNOTATION].concat();
     let given = if claimed.contains(&key) { None } else { annotations.remove(&key) };
@@ -58,7 +93,7 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
         problem = Some(format!("RoutePolicy {namespace}/{policy} does not exist; create it or fix annotation {key}"));
     }
     findings.extend(conflicts(translation, &namespace, &named)?);
-    let level = read_level(translation, namespace, &name, &named)?;
+    let level = read_level(translation, namespace, name, &named)?;
     let MergedPolicies { mut parsed, invalid, mut contributions, .. } =
         MergedPolicies::from_level(translation, &level)?;
     if reports && !contributions.is_empty() {
@@ -99,10 +134,10 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
     if reports {
         findings.into_iter().chain(invalid.as_ref().map(closed)).for_each(|finding| translation.warn(&finding));
         for policy in level.scopes.iter().flatten() {
-            policies::report_use(translation, policy, [&level.namespace, "Ingress", &name], &[]);
+            policies::report_use(translation, policy, [&level.namespace, "Ingress", name], &[]);
         }
     }
-    Ok(AppliedPolicies { annotations, closed: invalid.is_some(), named })
+    Ok(AppliedPolicies { annotations, exist: true, is_closed: invalid.is_some(), named })
 }
 
 fn parse_names(list: &str) -> Option<Vec<String>> {

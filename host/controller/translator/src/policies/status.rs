@@ -4,7 +4,6 @@ use crate::translation::{
     Finding, Metadata, Phase, Query, Reason, Result, Translation,
     policies::{MAX_POLICIES, TARGETS, USERS},
 };
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
@@ -15,14 +14,6 @@ use crate::{
     options::Options,
 };
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct PolicyStatusInput {
-    metadata: Metadata,
-    targets: Value,
-    controller: String,
-}
-
 /// The reason and the message of a condition that is false.
 type Problem = (Reason, String);
 
@@ -32,11 +23,12 @@ struct StatusReporter<'a> {
     parsed: ParsedPolicy,
 }
 
-pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) -> Result<()> {
-    let Metadata { namespace, name, .. } = &input.metadata;
+pub(crate) fn report(translation: &mut Translation, policy: Value) -> Result<()> {
+    let Metadata { namespace, name, .. } = &crate::translation::parse(&policy["metadata"])?;
     let mut reporter = StatusReporter { namespace, name, parsed: ParsedPolicy::find(translation, namespace, name)? };
+    let controller: String = translation.setting("ingress_controller")?;
     let users = USERS.keys(translation, (namespace, name))?;
-    let listed = input.targets.as_array().into_iter().flatten().take(MAX_TARGETS);
+    let listed = policy["spec"]["targetRefs"].as_array().into_iter().flatten().take(MAX_TARGETS);
     let targets: Vec<TargetRef> = listed.filter_map(|target| crate::translation::parse(target).ok()).collect();
     let mut ancestors = Vec::new();
     for target in &targets {
@@ -74,8 +66,7 @@ pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) ->
         let mut reference = json!(target);
         reference["namespace"] = json!(namespace);
         let conditions = reporter.conditions(problem);
-        let ancestor =
-            json!({ "ancestorRef": reference, "controllerName": input.controller, "conditions": conditions });
+        let ancestor = json!({ "ancestorRef": reference, "controllerName": controller, "conditions": conditions });
         translation.status(Phase::Rendered, json!({ "ancestors": [ancestor] }));
     }
     Ok(())

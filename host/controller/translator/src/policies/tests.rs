@@ -3,7 +3,11 @@
 use crate::translation::testing::{Translated, translate};
 use serde_json::{Value, json};
 
-use super::{ParsedPolicy, merge};
+use super::{
+    Metadata, ParsedPolicy, Translation,
+    ingress::{AppliedPolicies, Reporting},
+    merge,
+};
 
 /// Reads the policy `shop/web`, whose only field belongs to `row`.
 fn read(option: &str, row: &Value, field: &str, value: &Value) -> Translated {
@@ -20,7 +24,16 @@ fn read_in(mut world: Value, option: &str, row: &Value, field: &str, value: &Val
     let input =
         json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value }, "settings": settings });
     world[format!("tables  {option}")] = json!([table]);
-    translate("haptic_policy_options", &input, &world)
+    translate(crate::policies::read, &input, &world)
+}
+
+pub(crate) fn apply_to_ingress(annotations: &Value, world: &Value) -> Translated {
+    let metadata = json!({ "namespace": "shop", "name": "web", "annotations": annotations });
+    let apply = |translation: &mut Translation, mut metadata: Metadata| {
+        let annotations = metadata.take_annotations();
+        AppliedPolicies::read(translation, &metadata, annotations, Reporting::Findings)
+    };
+    translate(apply, &metadata, world)
 }
 
 /// Returns the effect of a Gateway's and a route's options on a rule with these filters.
@@ -31,7 +44,7 @@ fn effect(gateway: &Value, route: &Value, filters: &Value) -> Value {
         "matches": [{ "path": "/.well-known/acme-challenge" }], "has_unsafe_hosts": false, "is_http": true,
     });
     let world = json!({ "first _route-policies edge a": { "options": gateway }, "first _route-policies shop a": { "options": route } });
-    translate("haptic_policy_target", &input, &world).value
+    translate(super::target::apply, &input, &world).value
 }
 
 #[test]
@@ -128,9 +141,8 @@ fn the_deny_lists_of_an_ingress_and_its_policies_add_up() {
         "first _route-policies shop b": { "options": { "deny-list": ["::3"] } },
     });
     let annotations = json!({ "haptic.rs/route-policy": "a, b", "haptic.rs/deny-list": "::1, ::2" });
-    let input = json!({ "namespace": "shop", "name": "web", "annotations": annotations, "reports": false });
 
-    let applied = translate("haptic_policy_annotations", &input, &world).value;
+    let applied = apply_to_ingress(&annotations, &world).value;
     assert_eq!(applied["annotations"], json!({ "haptic.rs/deny-list": ["::1", "::2", "::3", "::4"] }));
 }
 

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use haptic_model::translation::Block;
+use haptic_model::{
+    Severity,
+    translation::{Action, Block},
+};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -17,6 +20,31 @@ pub(crate) enum Phase {
     Failed,
     /// Some of the unit's joined map entries are dropped.
     Partial,
+}
+
+/// How the finding of a failed part describes it.
+pub(crate) struct PartLabel {
+    field: String,
+    at: Option<String>,
+    severity: Severity,
+}
+
+impl PartLabel {
+    /// Names a part by the path of its field, or by a description.
+    pub(crate) fn new(field: impl Into<String>) -> Self {
+        Self { field: field.into(), at: None, severity: Severity::Error }
+    }
+
+    /// Sets the field of the part's findings that have none.
+    #[must_use]
+    pub(crate) fn at(self, path: String) -> Self {
+        Self { at: Some(path), ..self }
+    }
+
+    #[must_use]
+    pub(crate) fn optional(self) -> Self {
+        Self { severity: Severity::Warning, ..self }
+    }
 }
 
 impl Translation<'_> {
@@ -79,27 +107,38 @@ impl Translation<'_> {
         self.block(Block::OnFailure, declare).map(drop)
     }
 
-    /// Runs a step whose failure discards only its own declarations, and becomes a finding about `field`. Returns whether
-    /// it has succeeded.
-    pub(crate) fn try_part(&mut self, field: &str, step: impl FnOnce(&mut Self) -> Result<()>) -> Result<bool> {
-        self.block(Block::Part { field: field.to_owned() }, step)
+    /// Runs a step whose failure discards only its own declarations, and becomes a finding. The result is then `None`.
+    pub(crate) fn try_part<T>(
+        &mut self,
+        PartLabel { field, at, severity }: PartLabel,
+        step: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<Option<T>> {
+        self.block(Block::Part { field, at, severity }, step)
     }
 
     /// Runs a step that fails alone only if HAProxy or a validator has rejected what it declares. Returns whether it is
     /// accepted.
     pub(crate) fn unless_rejected(&mut self, step: impl FnOnce(&mut Self) -> Result<()>) -> Result<bool> {
-        self.block(Block::RejectablePart, step)
+        Ok(self.block(Block::RejectablePart, step)?.is_some())
     }
 
-    fn block(&mut self, block: Block, step: impl FnOnce(&mut Self) -> Result<()>) -> Result<bool> {
+    fn block<T>(&mut self, block: Block, step: impl FnOnce(&mut Self) -> Result<T>) -> Result<Option<T>> {
         self.host.open(block)?;
-        if let Err(stop) = step(self) {
-            self.stop(stop);
-        }
+        let result = step(self).map_err(|stop| self.stop(stop));
 
         // The block may have discarded what these lookups have declared.
         self.results.clear();
-        Ok(self.host.close()?)
+        let has_succeeded = self.host.close()?;
+        Ok(result.ok().filter(|_| has_succeeded))
+    }
+
+    pub(crate) fn perform(&mut self, action: Action<'_>) -> Result<()> {
+        Ok(self.host.perform(action)?)
+    }
+
+    /// Prints a snippet, which sees `item` and these variables.
+    pub(crate) fn include(&mut self, snippet: &str, variables: Value) -> Result<()> {
+        self.perform(Action::Include { snippet, variables })
     }
 
     /// Declares status fields of the unit's object.

@@ -34,6 +34,10 @@ impl<K, V> Collection<K, V> {
         Self { name, types: PhantomData }
     }
 
+    pub(crate) const fn name(&self) -> &'static str {
+        self.name
+    }
+
     pub(crate) fn emit<B: Serialize + ?Sized>(&self, translation: &mut Translation, key: impl WholeKey<K>, value: &B)
     where
         V: Borrow<B>,
@@ -94,6 +98,10 @@ impl<K, V> Collection<K, V> {
 
     pub(crate) fn count(&self, translation: &mut Translation, prefix: impl Prefix<K>) -> Result<usize> {
         translation.get(self.query("count", &prefix))
+    }
+
+    pub(crate) fn count_keys(&self, translation: &mut Translation, prefix: impl Prefix<K>) -> Result<usize> {
+        translation.get(self.query("key-count", &prefix))
     }
 
     pub(crate) fn contains(&self, translation: &mut Translation, prefix: impl Prefix<K>) -> bool {

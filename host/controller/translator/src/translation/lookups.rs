@@ -9,8 +9,12 @@ use serde_json::{Value, json};
 use super::{Result, Translation, parse, without_nulls};
 
 /// The kinds of lookups that only read, so that repeating them changes nothing.
-const READS: [&str; 11] = [
+const READS: [&str; 15] = [
     "item",
+    "item-list",
+    "is-blank",
+    "is-watched",
+    "key-count",
     "haproxy",
     "installation",
     "object",
@@ -73,6 +77,20 @@ impl Query {
     /// Requests a field of the unit's item.
     pub(crate) fn item(path: &[&str]) -> Self {
         Self::new("item", "", json!([])).field(path)
+    }
+
+    /// Requests one field of each element of a list in the unit's item.
+    pub(crate) fn item_list(list: &[&str], field: &str) -> Self {
+        Self::new("item-list", "", json!(list)).field(&[field])
+    }
+
+    pub(crate) fn is_watched(resource: &str) -> Self {
+        Self::new("is-watched", resource, json!([]))
+    }
+
+    /// Requests whether a hook or a snippet can print nothing.
+    pub(crate) fn is_blank(name: &str) -> Self {
+        Self::new("is-blank", name, json!([]))
     }
 
     /// Requests the major and the minor version of HAProxy.

@@ -13,13 +13,14 @@ const CONTROLLER_PREFIXES: [&str; 6] = [
     "haproxy-haptic.org",
 ];
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Metadata {
     pub(crate) namespace: String,
     pub(crate) name: String,
     creation_timestamp: Option<String>,
     annotations: Option<Map<String, Value>>,
+    pub(crate) labels: Value,
 }
 
 impl Metadata {
@@ -40,6 +41,10 @@ impl Metadata {
 
     pub(crate) fn annotations(&self) -> impl Iterator<Item = (&String, &Value)> {
         self.annotations.iter().flatten()
+    }
+
+    pub(crate) fn take_annotations(&mut self) -> Map<String, Value> {
+        self.annotations.take().unwrap_or_default()
     }
 
     pub(crate) fn annotation(&self, key: &str) -> Option<&Value> {

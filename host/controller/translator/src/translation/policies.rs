@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::translation::{Collection, Query, Result, Translation};
 
-/// The policies that target an object, by namespace, kind in lower case, name and section. A template emits them.
+/// The policies that target an object, by namespace, kind in lower case, name and section.
 pub(crate) const TARGETS: Collection<(String, String, String, String), Attached> =
     Collection::new("_route-policy-targets");
 

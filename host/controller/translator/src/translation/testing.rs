@@ -1,10 +1,10 @@
 //! Runs the translator's functions in unit tests, in a unit that only records their calls.
 
-use haptic_model::translation::{Aborted, Block, Lookup, TranslationError, TranslationHost, Translator as _};
+use haptic_model::translation::{Aborted, Action, Block, Lookup, TranslationHost};
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::Translation;
-use crate::BundledTranslator;
 
 /// The fuel of a unit in a render.
 const FUEL: u64 = 16_000_000;
@@ -14,6 +14,7 @@ const FUEL: u64 = 16_000_000;
 pub(crate) struct Translated {
     /// Null if the function has failed.
     pub(crate) value: Value,
+    pub(crate) has_succeeded: bool,
     /// Each call's function, positional argument and keyword arguments.
     calls: Vec<Value>,
     /// The calls inside `on_failure`.
@@ -33,22 +34,28 @@ struct RecordingHost<'a> {
 }
 
 /// Runs a function. `world` has the results of its lookups, by `KIND NAME KEY… FIELD…`.
-pub(crate) fn translate(function: &str, input: &Value, world: &Value) -> Translated {
-    let mut host = RecordingHost::new(world);
-    match BundledTranslator.run(function, &super::canonical(input), &mut host) {
-        Ok(text) if !host.has_failed => host.translated.value = serde_json::from_str(&text).expect("JSON"),
-        Ok(_) | Err(TranslationError::Aborted) => {}
-        Err(TranslationError::InvalidInput(message)) => panic!("invalid input: {message}"),
-    }
-    host.translated
+pub(crate) fn translate<I: DeserializeOwned, O: Serialize>(
+    function: fn(&mut Translation, I) -> super::Result<O>,
+    input: &Value,
+    world: &Value,
+) -> Translated {
+    let mut sorted = input.clone();
+    sorted.sort_all_objects();
+    let input = super::decode(&sorted.to_string()).expect("a valid input");
+    record(world, |translation| function(translation, input))
 }
 
 /// Runs a step of a function in such a world.
-pub(crate) fn record(world: &Value, step: impl FnOnce(&mut Translation) -> super::Result<()>) -> Translated {
+pub(crate) fn record<O: Serialize>(
+    world: &Value,
+    step: impl FnOnce(&mut Translation) -> super::Result<O>,
+) -> Translated {
     let mut host = RecordingHost::new(world);
-    let mut translation = Translation::new(&mut host);
-    if let Err(stop) = step(&mut translation) {
-        translation.stop(stop);
+    if let Ok(text) = super::run_with(&mut host, step)
+        && !host.has_failed
+    {
+        host.translated.value = serde_json::from_str(&text).expect("JSON");
+        host.translated.has_succeeded = true;
     }
     host.translated
 }
@@ -82,6 +89,18 @@ impl TranslationHost for RecordingHost<'_> {
         self.check()
     }
 
+    fn perform(&mut self, action: Action<'_>) -> Result<(), Aborted> {
+        let Action::MapEntries { keys, mut keywords } = action else {
+            return self.call("perform", json!(action), Value::Null);
+        };
+
+        for (map, key) in keys {
+            keywords["key"] = json!(key);
+            self.call("map_entry", json!(map), keywords.clone())?;
+        }
+        Ok(())
+    }
+
     fn spend(&mut self, steps: u64) -> Result<(), Aborted> {
         self.translated.spent += steps;
         self.has_failed |= self.translated.spent > FUEL;
@@ -110,6 +129,11 @@ impl TranslationHost for RecordingHost<'_> {
     }
 }
 
+fn entries(calls: &[Value]) -> Vec<String> {
+    let entries = calls.iter().filter(|call| call[0] == "map_entry");
+    entries.map(|call| words(&json!([call[1], call[2]["key"], call[2]["value"]])).join(" ")).collect()
+}
+
 fn words(value: &Value) -> Vec<String> {
     value.as_array().map_or_else(|| vec![super::to_text(value)], |items| items.iter().flat_map(words).collect())
 }
@@ -120,6 +144,16 @@ impl Translated {
     /// Returns the positional argument and the keyword arguments of each call of a function.
     pub(crate) fn calls(&self, function: &str) -> Vec<(&Value, &Value)> {
         self.calls.iter().filter(|call| call[0] == function).map(|call| (&call[1], &call[2])).collect()
+    }
+
+    /// Returns the map entries as `MAP KEY VALUE`.
+    pub(crate) fn entries(&self) -> Vec<String> {
+        entries(&self.calls)
+    }
+
+    /// Returns those that hold only if the unit fails.
+    pub(crate) fn fallback_entries(&self) -> Vec<String> {
+        entries(&self.fallback)
     }
 
     /// Returns the reasons of the findings.

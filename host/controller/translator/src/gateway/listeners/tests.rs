@@ -1,14 +1,12 @@
-use crate::translation::testing::{Translated, translate};
+use crate::{
+    gateway::{claims, class, objects::GatewayInput, ports, tests},
+    translation::{Result, Translation, testing::Translated},
+};
 use serde_json::{Value, json};
 
 /// Runs a stage, and adds what it has emitted to the results of later lookups.
-fn run(world: &mut Value, stage: &str, item: &Value) -> Translated {
-    let settings = json!({
-        "namespace": "haptic", "controller": "haptic.rs/gateway", "untrusted_tenants": false,
-        "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
-    });
-    let input = json!({ "item": item, "settings": settings });
-    let translated = translate(&format!("haptic_gateway_{stage}"), &input, world);
+fn run(world: &mut Value, function: fn(&mut Translation, GatewayInput) -> Result<()>, item: &Value) -> Translated {
+    let translated = tests::run(function, item, world);
     translated.publish(world);
     translated
 }
@@ -25,8 +23,8 @@ fn with_gateway(addresses: &[&str]) -> Value {
         "gatewayClassName": "haptic", "addresses": addresses, "allowedListeners": { "namespaces": { "from": "All" } },
         "listeners": [{ "name": "http", "protocol": "HTTP", "port": 80 }],
     });
-    run(&mut world, "class", &object("haptic", &json!({})));
-    run(&mut world, "claims", &object("main", &spec));
+    run(&mut world, class::accept, &object("haptic", &json!({})));
+    run(&mut world, claims::claim_for_gateway, &object("main", &spec));
     world
 }
 
@@ -38,11 +36,11 @@ fn assigning_ports_reads_as_much_for_any_number_of_listener_sets() {
             let listener =
                 json!({ "name": "http", "protocol": "HTTP", "port": 81, "hostname": format!("{number}.test") });
             let spec = json!({ "parentRef": { "name": "main" }, "listeners": [listener] });
-            run(&mut world, "set_claims", &object(&number.to_string(), &spec));
+            run(&mut world, claims::claim_for_set, &object(&number.to_string(), &spec));
         }
         // A render returns each key once.
         world["keys _gateway-set-port-requests"].as_array_mut().expect("the sets have emitted keys").dedup();
-        let ports = run(&mut world, "own_ports", &Value::Null);
+        let ports = run(&mut world, ports::bind_own, &Value::Null);
         assert_eq!(ports.emitted("gateway-bindings").len(), 2);
         ports.lookups.iter().map(|lookup| world[lookup].to_string().len()).sum::<usize>()
     };
@@ -52,7 +50,7 @@ fn assigning_ports_reads_as_much_for_any_number_of_listener_sets() {
 #[test]
 fn a_port_is_bound_on_one_address_of_each_family() {
     for (second, expected) in [("2001:db8::1", json!("2001:db8::1")), ("192.0.2.2", Value::Null)] {
-        let ports = run(&mut with_gateway(&["192.0.2.1", second]), "own_ports", &Value::Null);
+        let ports = run(&mut with_gateway(&["192.0.2.1", second]), ports::bind_own, &Value::Null);
         assert_eq!(ports.emitted("gateway-bindings")[0]["second_address"], expected);
     }
 }
@@ -66,7 +64,7 @@ fn a_class_reports_a_supported_version_only_from_the_crds() {
             version.map(|version| json!({ "annotations": { "gateway.networking.k8s.io/bundle-version": version } }));
         let mut world =
             json!({ "object customresourcedefinitions gateways.gateway.networking.k8s.io metadata": metadata });
-        let class = run(&mut world, "class", &object("haptic", &json!({})));
+        let class = run(&mut world, class::accept, &object("haptic", &json!({})));
         assert_eq!(class.status("rendered")["conditions"][1]["status"], expected);
     }
 }

@@ -123,7 +123,7 @@ impl Route<'_> {
         for (key, value) in self.metadata.annotations() {
             let is_set = access_option_name(key).is_some_and(|name| !OWN_ANNOTATIONS.contains(&name))
                 && !to_text(value).trim().is_empty();
-            if is_set && !translation.get::<Vec<String>>(Query::hook("handled-annotations"))?.contains(key) {
+            if is_set && !translation.claimed_annotations()?.contains(key) {
                 given.insert(key.clone(), value.clone());
             }
         }
@@ -155,12 +155,7 @@ impl Route<'_> {
         let namespace = &self.metadata.namespace;
         for Attachment { listener, hosts, .. } in attachments {
             for host in hosts {
-                let requests = if host.is_empty() || host.starts_with('*') {
-                    ClosedRequests::Listener(listener)
-                } else {
-                    ClosedRequests::Prefix { host, path: "/" }
-                };
-                close_route(translation, namespace, requests);
+                close_route(translation, namespace, ClosedRequests::on_listener(listener, host, "/"));
             }
         }
     }

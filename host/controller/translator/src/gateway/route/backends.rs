@@ -1,10 +1,14 @@
 //! The references of a route to its backends. Routes share a backend if it has the same key.
 
-use crate::translation::{Collection, Query, Reason, Result, Translation, to_text};
+use crate::translation::{Collection, Query, Reason, Result, Translation, parse, to_text};
 use route_model::text;
 use serde_json::Value;
 
 use super::{Route, RouteScope};
+use crate::backends::{
+    Backend, BackendKind, GatewayUse, OUTAGES, RENDERED_BACKENDS,
+    declaration::{self, BackendOwner},
+};
 use crate::gateway::{
     conditions::Problem,
     objects::{Reference, items, read},
@@ -17,9 +21,35 @@ use crate::gateway::{
 type BackendKey = (String, String, u64, String, String, String, String);
 
 /// The settings in which each requested backend differs from a plain one, or `true` if there are none.
-const BACKENDS: Collection<BackendKey, Value> = Collection::new("gateway-backends");
+pub(crate) const BACKENDS: Collection<BackendKey, Value> = Collection::new("gateway-backends");
 
 const APP_PROTOCOLS: [&str; 10] = ["http", "https", "http2", "h2c", "ws", "wss", "grpc", "grpcs", "grpc-web", "tcp"];
+
+/// Declares the backend with this key.
+pub(crate) fn declare(translation: &mut Translation, key: Value) -> Result<()> {
+    let key: BackendKey = parse(&key)?;
+    let (namespace, service, port, protocol, client, retry, name) = key.clone();
+    let is_http = matches!(protocol.as_str(), "http" | "grpc");
+    let settings = match BACKENDS.find(translation, &key) {
+        Some(variant) if variant.is_object() => parse(&variant)?,
+        _ => {
+            Backend { balance: Some(if is_http { "roundrobin" } else { "leastconn" }.to_owned()), ..Backend::default() }
+        }
+    };
+
+    let has_tls_policies = TLS_POLICIES.count(translation, (&namespace, &service))? > 0;
+    let gateway = Some(GatewayUse { protocol, client, retry, has_tls_policies });
+    let kind = if is_http { BackendKind::Timed } else { BackendKind::Tcp };
+    let backend = Backend { name, namespace, service, port: port.into(), kind, gateway, ..settings };
+    declaration::declare(translation, backend, BackendOwner::Route)
+}
+
+/// Returns the collection whose keys are the backends that may have no usable server.
+pub(crate) fn suspect_backends(translation: &mut Translation) -> Result<&'static str> {
+    // A unit that fails emits nothing, so its backend is found by its absence.
+    let has_failed = RENDERED_BACKENDS.count(translation, ())? < BACKENDS.count_keys(translation, ())?;
+    Ok(if has_failed { super::BACKEND_USERS.name() } else { OUTAGES.name() })
+}
 
 impl RouteScope<'_> {
     /// Requests the backend of a reference. Returns its name, and why it cannot serve requests.

@@ -1,12 +1,11 @@
 //! The annotations with which a route takes the place of an Ingress. `haptic migrate convert` writes them.
 
 use crate::translation::{
-    Metadata, Query, Result, Translation,
+    Metadata, Result, Translation,
     policies::{CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION, MAX_POLICIES, attached},
     to_text,
 };
 use route_model::{CLOSED_BACKEND, Match, PathType, Target};
-use serde_json::json;
 
 use super::{RouteScope, RuleRoutes};
 use crate::gateway::rule::{CombinedFilters, RouteKind};
@@ -56,7 +55,7 @@ impl IngressInheritance {
 fn annotation(translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<Option<String>> {
     let key = format!("haptic.rs/{name}");
     let Some(value) = metadata.annotation(&key) else { return Ok(None) };
-    let claimed: Vec<String> = translation.get(Query::hook("handled-annotations"))?;
+    let claimed: Vec<String> = translation.claimed_annotations()?;
     Ok(Some(to_text(value).trim().to_owned()).filter(|text| !text.is_empty() && !claimed.contains(&key)))
 }
 
@@ -90,9 +89,6 @@ impl RouteScope<'_> {
         for (key, text) in Target::store_large(&mut targets) {
             translation.map_entry("routes.map", &key, &text);
         }
-        let places = self.group.iter().map(|attachment| {
-            json!({ "name": self.name, "listener": attachment.listener, "hosts": attachment.hosts, "yields": true })
-        });
-        Ok(Some(RuleRoutes::new(vec![root], places.collect(), targets)))
+        Ok(Some(RuleRoutes::new(vec![root], self.places(true), targets)))
     }
 }

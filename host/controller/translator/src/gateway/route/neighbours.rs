@@ -12,9 +12,10 @@ type RouteKey = (String, String, String);
 
 /// The parts of each route that must be compared with other routes.
 const COMPARISONS: Collection<RouteKey, Comparison> = Collection::new("_gateway-guarded-patterns");
+pub(crate) const COMPARED_ROUTES: &str = COMPARISONS.name();
 
 /// The set of the routes that may have findings.
-const REPORTED_ROUTES: Collection<RouteKey, bool> = Collection::new("_gateway-reported-routes");
+pub(crate) const REPORTED_ROUTES: Collection<RouteKey, bool> = Collection::new("_gateway-reported-routes");
 
 const MAX_FINDINGS: usize = 8;
 

@@ -18,12 +18,17 @@ use crate::{
         permissions::{admits, with_wildcards},
         tenants,
     },
-    ingress::owners::{self, Claim},
+    ingress::{
+        Ingress,
+        guards::has_restriction,
+        owners::{self, Claim},
+        summary::SUMMARIES,
+    },
     policies::RESTRICTS_ACCESS,
 };
 
 /// The claims of routes, by name.
-pub(super) const ROUTE_CLAIMS: Collection<(String,), HostClaim> = Collection::new("_gateway-route-claims");
+pub(crate) const ROUTE_CLAIMS: Collection<(String,), HostClaim> = Collection::new("_gateway-route-claims");
 
 /// The claims of routes, by name and namespace.
 pub(super) const TENANT_CLAIMS: Collection<(String, String), HostClaim> = Collection::new("_gateway-tenant-claims");
@@ -48,7 +53,7 @@ pub(super) const COVERED_HOSTS: Collection<(String,), String> = Collection::new(
 
 /// The claim of a route or an Ingress to a name on the shared ports.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct HostClaim {
+pub(crate) struct HostClaim {
     /// The kind, namespace and name.
     pub(super) object: String,
     pub(super) namespace: String,
@@ -102,7 +107,7 @@ pub(crate) fn claim_for_tenant(translation: &mut Translation, input: GatewayInpu
 pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let mut parents = parent_names(translation, &input)?;
-    let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
+    let object = format!("{} {}", input.kind(), metadata.id());
     for ParentNames { gateway, names, takes_any_host, protected, .. } in &mut parents {
         *takes_any_host = names.remove("");
         if *takes_any_host && names.is_empty() {
@@ -132,8 +137,21 @@ pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput
     Ok(())
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn claim_for_ingress(translation: &mut Translation, input: IngressInput) -> Result<()> {
+/// Claims the hosts of an Ingress. A canary serves nothing without its main Ingress.
+pub(crate) fn claim_for_ingress(translation: &mut Translation, Ingress { mut metadata, spec }: Ingress) -> Result<()> {
+    let annotations = metadata.take_annotations();
+    let (is_protected, options) = match SUMMARIES.first(translation, (&metadata.namespace, &metadata.name))? {
+        Some(summary) if summary.is_canary() => return Ok(()),
+        Some(summary) => (summary.has_own_restriction(translation, &metadata, &annotations)?, json!(summary.options)),
+        None => (has_restriction(&annotations, &translation.default_annotations()), Value::Null),
+    };
+
+    let untrusted_tenants = translation.setting("untrusted_tenants")?;
+    claim_ingress_names(translation, IngressInput { metadata, spec, options, is_protected, untrusted_tenants });
+    Ok(())
+}
+
+pub(super) fn claim_ingress_names(translation: &mut Translation, input: IngressInput) {
     let IngressInput { metadata, spec, options, is_protected, untrusted_tenants } = input;
     let mut names = ingress_names(&spec, &options);
     names.retain(|name| other_owning_namespace(translation, untrusted_tenants, &metadata, name).is_none());
@@ -159,7 +177,6 @@ pub(crate) fn claim_for_ingress(translation: &mut Translation, input: IngressInp
         }
     }
     INGRESS_NAMES.emit(translation, (metadata.id(),), &Vec::from_iter(names));
-    Ok(())
 }
 
 /// Returns the namespace that owns a name under `untrusted_tenants`, unless it is the object's own namespace.
@@ -197,7 +214,7 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
         };
         let mut names = BTreeSet::new();
         let mut protected = BTreeSet::new();
-        let kind = input.kind.as_deref().unwrap_or_default();
+        let kind = input.kind();
         for listener in
             parent.listeners.iter().filter(|listener| listener.shared && listener.is_selected(&reference, kind))
         {

@@ -1,7 +1,6 @@
 //! Assigns each name on the shared ports to the Ingresses or to a Gateway, and reports conflicts on the losing objects.
 
 use crate::translation::{Collection, Detail, Finding, Metadata, Phase, Reason, Result, Translation, parse};
-use serde::Serialize;
 use serde_json::json;
 
 use super::{
@@ -27,10 +26,6 @@ const HOST_OWNERS: Collection<(String,), HostClaim> = Collection::new("_gateway-
 /// The value in the maps for a name that stays with the Ingresses.
 const INGRESSES: &str = "-";
 
-/// The map, key and value of the entry that records the owner of a name.
-#[derive(Serialize)]
-pub(crate) struct HostOwnerEntry(&'static str, String, String);
-
 /// Selects the owner of a name that a route claims. The oldest object with that name wins, with two exceptions that
 /// keep a route from bypassing access control.
 ///
@@ -40,22 +35,30 @@ pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput) ->
     let (name,): (String,) = parse(&input.item)?;
     let Some(route) = ROUTE_CLAIMS.first(translation, (&name,))? else { return Ok(()) };
 
-    let same_host_ingress = oldest_ingress_claim(translation, &name, "any")?;
-    let wider = parent_wildcard(&name)
-        .map_or(Ok(None), |wildcard| oldest_ingress_claim(translation, &wildcard, "protected"))?;
-
-    let protected = match oldest_ingress_claim(translation, &name, &format!("protected/{}", route.namespace))? {
-        Some(claim) if !displaces_older_routes(translation, &name, &claim)? => Some(claim),
-        _ => None,
-    };
-    let is_older = |claim: &HostClaim| claim.created <= route.created;
-    let host_owner = protected.or(same_host_ingress.filter(is_older)).or(wider.filter(is_older));
-    let host_owner = host_owner.unwrap_or(route);
+    let host_owner = winning_ingress(translation, &name, &route)?.unwrap_or(route);
     if let Some(gateway) = &host_owner.gateway {
         keep_listener_certificate(translation, gateway, &name)?;
     }
     HOST_OWNERS.emit(translation, (name,), &host_owner);
     Ok(())
+}
+
+fn winning_ingress(translation: &mut Translation, name: &str, route: &HostClaim) -> Result<Option<HostClaim>> {
+    if let Some(protected) = oldest_ingress_claim(translation, name, &format!("protected/{}", route.namespace))?
+        && !displaces_older_routes(translation, name, &protected)?
+    {
+        return Ok(Some(protected));
+    }
+
+    if let Some(same_host) = oldest_ingress_claim(translation, name, "any")?
+        && same_host.created <= route.created
+    {
+        return Ok(Some(same_host));
+    }
+
+    let Some(wildcard) = parent_wildcard(name) else { return Ok(None) };
+    let wider = oldest_ingress_claim(translation, &wildcard, "protected")?;
+    Ok(wider.filter(|wider| wider.created <= route.created))
 }
 
 /// Returns whether an Ingress would take a name from an older route that is in another namespace, or on a listener
@@ -69,14 +72,14 @@ fn displaces_older_routes(translation: &mut Translation, name: &str, ingress: &H
     Ok(claims.iter().any(|claim| claim.created < ingress.created))
 }
 
-/// Returns the entries for the names that stay with an Ingress, and warns about those that a Gateway owns.
-pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostOwnerEntry>> {
+/// Declares the entries for the names that stay with an Ingress, and warns about those that a Gateway owns.
+pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let mut names = INGRESS_NAMES.first(translation, (metadata.id(),))?.unwrap_or_default();
     if input.settings.untrusted_tenants {
         names.extend(exposed_names(translation, &metadata, &names)?);
     }
-    let mut entries = Vec::new();
+
     for name in names {
         if let Some(HostClaim { object, gateway: Some(gateway), .. }) = find_host_owner(translation, &name)? {
             let message = format!("host {name} is not served, because the older {object} has it on Gateway {gateway}");
@@ -84,10 +87,10 @@ pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput
             translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
         } else {
             keep_certificate(translation, &name);
-            entries.push(HostOwnerEntry::new(&name, INGRESSES));
+            declare_owner(translation, &name, INGRESSES);
         }
     }
-    Ok(entries)
+    Ok(())
 }
 
 /// Returns the names that an Ingress owns without serving them, and that the wildcard of another namespace's route covers.
@@ -109,10 +112,10 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
     Ok(exposed)
 }
 
-/// Returns the entries for the names that a route's Gateway owns, and reports a conflict for each of the others.
-pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostOwnerEntry>> {
+/// Declares the entries for the names that a route's Gateway owns, and reports a conflict for each of the others.
+pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
+    let object = format!("{} {}", input.kind(), metadata.id());
     let parents = ROUTE_NAMES.first(translation, (object,))?.unwrap_or_default();
     let mut gateway_owned = Vec::new();
     let mut ingress_owned = Vec::new();
@@ -154,7 +157,10 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
             translation.map_entry("tls-hosts.map", name, "haptic-terminate");
         }
     }
-    Ok(gateway_owned.iter().map(|(name, gateway)| HostOwnerEntry::new(name, gateway)).collect())
+    for (name, gateway) in &gateway_owned {
+        declare_owner(translation, name, gateway);
+    }
+    Ok(())
 }
 
 /// Returns why a name does not belong to a route's Gateway.
@@ -250,11 +256,12 @@ pub(super) fn parent_wildcard(name: &str) -> Option<String> {
     name.split_once('.').filter(|_| !name.contains(['*', '/'])).map(|(_, domain)| format!("*.{domain}"))
 }
 
-impl HostOwnerEntry {
-    fn new(name: &str, host_owner: &str) -> Self {
-        // The wildcard of an Ingress stands for one label, and that of a route for any number.
-        let domains = if host_owner == INGRESSES { "shared-parents.map" } else { "shared-domains.map" };
-        let (map, key) = name.strip_prefix("*.").map_or(("shared-hosts.map", name), |domain| (domains, domain));
-        Self(map, key.to_owned(), host_owner.to_owned())
+/// Declares the entry that records the owner of a name.
+fn declare_owner(translation: &mut Translation, name: &str, host_owner: &str) {
+    // The wildcard of an Ingress stands for one label, and that of a route for any number.
+    let domains = if host_owner == INGRESSES { "shared-parents.map" } else { "shared-domains.map" };
+    match name.strip_prefix("*.") {
+        Some(domain) => translation.map_entry(domains, domain, host_owner),
+        None => translation.map_entry("shared-hosts.map", name, host_owner),
     }
 }

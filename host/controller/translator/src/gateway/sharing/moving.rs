@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::translation::{Collection, Metadata, Result, Translation};
 use route_model::{CLOSED_BACKEND, MOVED_BACKEND, Match, PathType, Subject, Target, pattern, regex};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     certificates::replace_certificate,
@@ -25,7 +25,8 @@ use crate::gateway::{
 const RULES: Collection<(String, String, String), SharedRule> = Collection::new("_gateway-shared-rules");
 
 /// The hosts of each route that the Ingresses still own, by kind, namespace and name.
-const MOVING_ROUTES: Collection<(String, String, String), Vec<GatewayHost>> = Collection::new("_gateway-moving-routes");
+pub(crate) const MOVING_ROUTES: Collection<(String, String, String), Vec<GatewayHost>> =
+    Collection::new("_gateway-moving-routes");
 
 /// The set of the matches with access control, by name, Gateway and [`match_key`].
 const GUARDED_MATCHES: Collection<(String, String, String), bool> = Collection::new("_gateway-guarded-matches");
@@ -39,7 +40,7 @@ const PROTECTED_INGRESS_PATHS: Collection<(String,), Vec<Match>> = Collection::n
 
 /// A host name of a route, and the Gateway on which the route has it. The empty name stands for all hosts.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct GatewayHost {
+pub(crate) struct GatewayHost {
     pub(super) name: String,
     pub(super) gateway: String,
 }
@@ -122,12 +123,23 @@ pub(super) fn publish_moving_hosts(
     Ok(())
 }
 
-/// Returns the arguments of `declare_route` for the entries that lead from the Ingresses to a route's Gateway.
-pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<Vec<Value>> {
+/// Gives a route the paths that no Ingress has, on a host that the Ingresses hold.
+pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+    let encoder = crate::entries::Encoder::read(translation)?;
+    for route in moved_routes(translation, &input)? {
+        if route.matching.kind != route_model::PathType::Regex || encoder.has_patterns() {
+            encoder.declare(translation, route)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the routes that lead from the Ingresses to a route's Gateway.
+pub(super) fn moved_routes(translation: &mut Translation, input: &GatewayInput) -> Result<Vec<route_model::Route>> {
     let metadata = input.metadata()?;
-    let kind = input.kind.as_deref().unwrap_or_default();
-    let hosts = MOVING_ROUTES.first(translation, route_key(&input, &metadata))?.unwrap_or_default();
-    let paths = paths(translation, &input, &metadata)?;
+    let kind = input.kind();
+    let hosts = MOVING_ROUTES.first(translation, route_key(input, &metadata))?.unwrap_or_default();
+    let paths = paths(translation, input, &metadata)?;
     let mut routes = Vec::new();
     for host in &hosts {
         // The frontend's rules extract the Gateway from this name. `_` is a safe separator, because no object name has
@@ -144,13 +156,21 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
             }
             // Only the oldest route with this match gets the entry, so `guard` is set if any of the routes protects it.
             let key = (&host.name, &host.gateway, match_key(matching));
-            let target = json!({ "backend": MOVED_BACKEND, "guard": GUARDED_MATCHES.contains(translation, key) });
+            let guard = GUARDED_MATCHES.contains(translation, key);
+            let target = route_model::Target { guard, ..route_model::Target::new(MOVED_BACKEND) };
             let mut claimed = matching.lookup().claims();
             claimed.retain(|claim| !claims.insert(claim.clone()));
-            routes.push(json!({
-                "name": name, "hosts": [host.name], "match": matching, "targets": [target], "claimed": claimed,
-                "yields": true,
-            }));
+            routes.push(route_model::Route {
+                name: name.clone(),
+                hosts: vec![host.name.clone()],
+                listener: None,
+                matching: matching.clone(),
+                targets: vec![target],
+                checks: Vec::new(),
+                shared: false,
+                claimed,
+                yields: true,
+            });
         }
         if !host.name.is_empty() {
             replace_certificate(translation, &host.gateway, &host.name)?;
@@ -163,7 +183,7 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
 fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadata) -> Result<Vec<MovedPath>> {
     let mut rules = RULES.all(translation, route_key(input, metadata))?;
     if rules.is_empty() {
-        let kind = if input.kind.as_deref() == Some("GRPCRoute") { RouteKind::Grpc } else { RouteKind::Http };
+        let kind = if input.kind() == "GRPCRoute" { RouteKind::Grpc } else { RouteKind::Http };
         let matches = items(&input.item["spec"]["rules"]).iter().flat_map(|rule| parse_matches(rule, kind));
         rules.push(SharedRule { matches: matches.flatten().collect(), access: RuleAccess::Own });
     }
@@ -233,7 +253,7 @@ fn match_key(matching: &Match) -> String {
 }
 
 fn route_key<'a>(input: &'a GatewayInput, metadata: &'a Metadata) -> (&'a str, &'a str, &'a str) {
-    (input.kind.as_deref().unwrap_or_default(), &metadata.namespace, &metadata.name)
+    (input.kind(), &metadata.namespace, &metadata.name)
 }
 
 // === impl SharedRule ===

@@ -1,17 +1,19 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::translation::testing::{Translated, translate};
+use crate::translation::{
+    parse,
+    testing::{Translated, record},
+};
 use serde_json::{Value, json};
 
-use crate::gateway::listeners::MAX_EXCLUSIONS;
+use super::{claims, holders, moving};
+use crate::gateway::{listeners::MAX_EXCLUSIONS, tests::run};
 
-fn run(stage: &str, item: &Value, world: &Value) -> Translated {
-    let settings = json!({
-        "namespace": "haptic", "controller": "haptic.rs/gateway", "untrusted_tenants": false,
-        "unenforced_access_control": "close", "has_defaults": false, "http3": false, "sharing": {},
-    });
-    let input = json!({ "item": item, "kind": "HTTPRoute", "settings": settings });
-    translate(&format!("haptic_gateway_{stage}"), &input, world)
+fn claim_ingress(input: &Value, world: &Value) -> Translated {
+    record(world, |translation| {
+        claims::claim_ingress_names(translation, parse(input)?);
+        Ok(())
+    })
 }
 
 /// Returns the lookup results for a route that was created in 2020 and claims `name`.
@@ -32,9 +34,9 @@ fn add_ingress(world: &mut Value, namespace: &str, created: &str, host: &str) {
     let spec = json!({ "rules": [{ "host": host }], "tls": [{ "secretName": "own" }] });
     let input =
         json!({ "metadata": metadata, "spec": spec, "options": {}, "is_protected": true, "untrusted_tenants": false });
-    translate("haptic_gateway_shared_ingress", &input, world).publish(world);
-    run("holder", &json!([host]), world).publish(world);
-    run("ingress_hosts", &json!({ "metadata": metadata }), world).publish(world);
+    claim_ingress(&input, world).publish(world);
+    run(holders::assign_host, &json!([host]), world).publish(world);
+    run(holders::ingress_entries, &json!({ "metadata": metadata }), world).publish(world);
 }
 
 #[test]
@@ -56,7 +58,7 @@ fn a_wildcard_certificate_excludes_the_hosts_of_ingresses_up_to_a_limit() {
         json!([{ "secret": ["tls", "shop", "wide"], "path": "wide.pem", "names": ["*.test"] }]);
     for index in 0..=MAX_EXCLUSIONS {
         add_ingress(&mut world, "other", "2019", &format!("h{index}.test"));
-        let route = run("route_hosts", &json!({ "metadata": { "namespace": "shop", "name": "web" } }), &world);
+        let route = run(holders::route_entries, &json!({ "metadata": { "namespace": "shop", "name": "web" } }), &world);
         let filters = route.calls("crt_list_entry")[0].1["sni"].as_array().unwrap().clone();
         let is_beyond = route.calls("warn").iter().any(|(message, _)| message.to_string().contains("can replace"));
         assert_eq!(is_beyond, index == MAX_EXCLUSIONS);
@@ -73,9 +75,9 @@ fn a_wildcard_certificate_excludes_the_hosts_of_other_listeners() {
     }
     for host in ["own.test", "plain.test"] {
         world[format!("first _gateway-route-claims {host}")] = world["first _gateway-route-claims *.test"].clone();
-        run("holder", &json!([host]), &world).publish(&mut world);
+        run(holders::assign_host, &json!([host]), &world).publish(&mut world);
     }
-    let route = run("route_hosts", &json!({ "metadata": { "namespace": "shop", "name": "web" } }), &world);
+    let route = run(holders::route_entries, &json!({ "metadata": { "namespace": "shop", "name": "web" } }), &world);
     assert_eq!(route.calls("crt_list_entry")[0].1["sni"], json!(["*.test", "!own.test"]));
 }
 
@@ -87,8 +89,8 @@ fn half_moved(namespace: &str, path: &str, is_protected: bool) -> Value {
     let input = json!({
         "metadata": metadata, "spec": spec, "options": {}, "is_protected": is_protected, "untrusted_tenants": false,
     });
-    translate("haptic_gateway_shared_ingress", &input, &world).publish(&mut world);
-    run("holder", &json!(["a.test"]), &world).publish(&mut world);
+    claim_ingress(&input, &world).publish(&mut world);
+    run(holders::assign_host, &json!(["a.test"]), &world).publish(&mut world);
     world
 }
 
@@ -97,9 +99,12 @@ fn moved_paths(mut world: Value, rules: &[(Value, &str)]) -> Value {
     let rules = rules.iter().map(|(matching, access)| json!({ "matches": [matching], "access": access }));
     world["collected _gateway-shared-rules HTTPRoute shop web"] = rules.collect();
     let route = json!({ "metadata": { "namespace": "shop", "name": "web" } });
-    run("route_hosts", &route, &world).publish(&mut world);
-    let routes = run("moved_paths", &route, &world).value;
-    routes.as_array().unwrap().iter().map(|route| route["match"]["path"].clone()).collect()
+    run(holders::route_entries, &route, &world).publish(&mut world);
+    let paths = |translation: &mut crate::translation::Translation, input| {
+        let routes = moving::moved_routes(translation, &input)?;
+        Ok(routes.into_iter().map(|route| route.matching.path).collect::<Vec<_>>())
+    };
+    run(paths, &route, &world).value
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::gateway::{
 };
 
 /// The unvalidated `allowedListeners.namespaces` of each Gateway that is shared or allows ListenerSets, by Gateway.
-const GATEWAYS: Collection<(String,), Value> = Collection::new("_gateway-early-gateways");
+pub(crate) const GATEWAYS: Collection<(String,), Value> = Collection::new("_gateway-early-gateways");
 
 /// The claims of tenants' listeners, by Gateway, wildcard and namespace.
 const WILDCARDS: Collection<(String, String, String), NamespaceClaim> = Collection::new("_gateway-set-wildcards");
@@ -31,7 +31,7 @@ const OWN_HOSTS: Collection<(String, String, String), String> = Collection::new(
 pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let spec = input.spec::<GatewaySpec>().unwrap_or_default();
-    let (gateway, owner) = if input.kind.as_deref() == Some("ListenerSet") {
+    let (gateway, owner) = if input.kind() == "ListenerSet" {
         let gateway = parent(translation, &metadata, &spec).filter(|gateway| !is_tenant(gateway, &metadata.namespace));
         let Some(gateway) = gateway else { return Ok(()) };
         (gateway, ListenerOwner::from_set(&metadata))
@@ -59,7 +59,7 @@ pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInp
 /// Claims the names of a tenant's ListenerSet, or those of a route on the listeners from [`publish_listeners`].
 pub(crate) fn claim_early_hosts(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    if input.kind.as_deref() != Some("ListenerSet") {
+    if input.kind() != "ListenerSet" {
         return ClaimPhase::EARLY.for_each_route_host(translation, &input, |translation, gateway_claims, _, name| {
             gateway_claims.claim(translation, &metadata, name)
         });
@@ -98,6 +98,8 @@ pub(crate) fn reject_covering_wildcards(translation: &mut Translation, input: Ga
     if wider_claims.is_empty() {
         return Ok(());
     }
+    translation.spend_comparisons(wider_claims.len(), wider_claims.len())?;
+
     let mut claims = Vec::from_iter(gateway_claims.winning_claim(translation, &name)?);
     if name.starts_with('*') {
         claims.extend(wildcard_claims(translation, gateway_claims, &name)?);

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::translation::{Collection, Finding, Reason, Result, Translation, parse};
-use serde::Serialize;
+use serde_json::json;
 
 use super::{ClaimPhase, OwnedName, is_tenant, owner, wider_wildcards};
+use crate::entries;
 use crate::gateway::{
     listeners::ParentListener,
     objects::{GatewayInput, ListenerMode, or_default},
@@ -17,10 +18,6 @@ const WIDE_ROUTES: Collection<(String, String, String, String, ListenerMode, u64
 
 /// The names of other namespaces that a wide route does not get, by Gateway, wide name and narrower name.
 const WITHHELD: Collection<(String, String, String), OwnedName> = Collection::new("_gateway-withheld-names");
-
-/// A listener, and the target that ends the search for a name's route there.
-#[derive(Serialize)]
-pub(crate) struct LastCandidate(String, &'static str);
 
 /// Records a route whose name is a wildcard or empty, because requests for other hosts can fall through to it.
 pub(super) fn publish_wide_route(
@@ -36,12 +33,11 @@ pub(super) fn publish_wide_route(
     }
 }
 
-/// Returns a final catch-all target for a name on each listener where its unmatched requests would otherwise fall
+/// Declares a final catch-all target for a name on each listener where its unmatched requests would otherwise fall
 /// through to the routes of another tenant.
-pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -> Result<Vec<LastCandidate>> {
+pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (gateway, name): (String, String) = parse(&input.item)?;
     let mut seen = BTreeSet::new();
-    let mut candidates = Vec::new();
     for wildcard in wider_wildcards(&name).chain((!name.is_empty()).then(String::new)) {
         if ClaimPhase::FINAL.for_gateway(&gateway).first_claim(translation, &wildcard)?.is_none() {
             continue;
@@ -55,13 +51,25 @@ pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -
             for (.., listener, mode, _) in routes.into_iter().filter(|route| route.5 == u64::from(is_shared)) {
                 if seen.insert(listener.clone()) && other != own && is_tenant(&gateway, &other) {
                     let is_http = matches!(mode, ListenerMode::Http | ListenerMode::Https);
-                    candidates.push(LastCandidate(listener, if is_http { "haptic-default||" } else { "none||" }));
+                    end_search(translation, &listener, &name, if is_http { "haptic-default||" } else { "none||" });
                     WITHHELD.emit(translation, (&gateway, &wildcard, &name), &OwnedName(name.clone(), own.clone()));
                 }
             }
         }
     }
-    Ok(candidates)
+    Ok(())
+}
+
+/// Ends the search for a route at a name. The candidate follows all routes of the line `/`.
+fn end_search(translation: &mut Translation, listener: &str, name: &str, target: &str) {
+    let entry = json!({
+        "key": format!("{listener}|{name}|/"), "value": target, "join": "^", "order": [2], "guard": true,
+        "overflow": entries::overflow(),
+    });
+    translation.call("map_entry", "routes.map", entry);
+    if name.starts_with("*.") {
+        entries::WILDCARD_LISTENERS.insert(translation, ("routes.map", listener));
+    }
 }
 
 /// Returns whether a route may serve a name that its namespace owns. Warns if the name is a wildcard or empty, and the

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Finding, Query, Result, Stop, Translation, annotation_field, to_text};
-use serde::Deserialize;
+use crate::translation::{Finding, Metadata, PartLabel, Query, Result, Stop, Translation, annotation_field, to_text};
 use serde_json::json;
 
 use crate::{
@@ -16,39 +15,22 @@ use crate::{
         guards::{CloseCondition, IngressPathCloser},
         marks::HostMarks,
         plan::PlanContext,
-        summary::IngressSummary,
+        summary::{IngressSummary, SUMMARIES},
         target::TargetSettings,
     },
     is_default,
     options::{OptionMap, Options},
+    policies::ingress::AppliedPolicies,
 };
 
 const FIELD: &str = "metadata.annotations";
 
-/// The annotations of an Ingress, and what is needed to apply them.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct IngressAnnotations {
-    /// The annotations of the Ingress, merged with those from its RoutePolicies.
-    own: OptionMap,
-    defaults: OptionMap,
+/// What is needed to apply the annotations of an Ingress.
+pub(super) struct IngressAnnotations<'a> {
     /// The result of the first stage.
-    summary: Option<IngressSummary>,
-    /// Whether that stage reads the Ingress, so that a missing result is a failure.
-    is_read: bool,
-    policies: Option<Policies>,
-    /// The keys that other libraries implement, separated by white space.
-    claimed: String,
+    summary: IngressSummary,
+    policies: &'a AppliedPolicies,
     marks: HostMarks,
-    settings: TargetSettings,
-    unenforced_access_control: String,
-    haproxy: HaproxyVersion,
-}
-
-#[derive(Default, Deserialize)]
-struct Policies {
-    closed: bool,
-    named: Vec<String>,
 }
 
 /// The features that the operator allows an Ingress to use.
@@ -63,6 +45,7 @@ pub(super) struct AppliedAnnotations {
     pub(super) context: Option<PlanContext>,
     pub(super) is_closed: bool,
     pub(super) is_canary: bool,
+    pub(super) is_like_nginx: bool,
     /// The settings that all its backends have.
     pub(super) backend: Backend,
     /// The settings of its backends for TLS passthrough.
@@ -70,9 +53,26 @@ pub(super) struct AppliedAnnotations {
     pub(super) haproxy: HaproxyVersion,
 }
 
-impl IngressAnnotations {
-    pub(super) fn take_texts(&mut self) -> [OptionMap; 2] {
-        [&mut self.own, &mut self.defaults].map(std::mem::take)
+impl<'a> IngressAnnotations<'a> {
+    pub(super) fn read(
+        translation: &mut Translation,
+        metadata: &Metadata,
+        ingress: &IngressPathCloser<'_>,
+        policies: &'a AppliedPolicies,
+    ) -> Result<Self> {
+        let summary = match SUMMARIES.first(translation, (&metadata.namespace, &metadata.name))? {
+            Some(summary) => summary,
+            None if ingress.has_facts && (!ingress.annotations.is_empty() || translation.has_options_for_all()?) => {
+                IngressSummary::failed(ingress.annotations)
+            }
+            None => IngressSummary::default(),
+        };
+
+        let mut marks = HostMarks::default();
+        if summary.has(|options| options.like_nginx) {
+            marks = HostMarks::read(translation, &metadata.namespace, ingress.spec)?;
+        }
+        Ok(Self { summary: IngressSummary { policies: policies.named.clone(), ..summary }, policies, marks })
     }
 
     pub(super) fn apply(
@@ -81,45 +81,25 @@ impl IngressAnnotations {
         path_closer: &IngressPathCloser<'_>,
         allowed: AllowedFeatures,
     ) -> Result<AppliedAnnotations> {
-        let Self { marks, settings, haproxy, unenforced_access_control, .. } = self;
+        let Self { summary, policies, marks } = self;
         let annotations = path_closer.annotations;
-        let policies = self.policies.unwrap_or_default();
-        let failed = || {
-            let handled = annotations.keys().cloned().collect();
-            IngressSummary {
-                options: Some(Options::default()),
-                closed: true,
-                guarded: true,
-                handled,
-                ..IngressSummary::default()
-            }
-        };
-        let summary = self.summary.or(self.is_read.then(failed)).unwrap_or_default();
-        let summary = IngressSummary { policies: policies.named, ..summary };
         translation.option_fields.clone_from(&summary.fields);
         // This comes first, so that a protected Ingress is closed if any later step fails.
-        if summary.guarded || policies.closed {
+        if summary.guarded || policies.is_closed {
             path_closer.close(translation, CloseCondition::Failed)?;
         } else if !path_closer.has_facts {
             path_closer.close(translation, CloseCondition::FailedAndRestricted)?;
         }
         translation.revoke_failure_snippet();
 
-        let mut is_closed = summary.closed || policies.closed;
-        translation.spend_comparisons(annotations.len(), summary.handled.len())?;
-        let is_handled = |key: &String| {
-            summary.handled.contains(key) || self.claimed.split_whitespace().any(|claimed| claimed == key)
-        };
-        let keys: Vec<_> = annotations.keys().filter(|key| !is_handled(key)).cloned().collect();
-        if !keys.is_empty() {
-            let input = unhandled::UnhandledInput { annotations: annotations.clone(), keys, unenforced_access_control };
-            is_closed |= unhandled::report(translation, input)?;
-        }
+        let mut is_closed = summary.closed || policies.is_closed;
+        is_closed |= unhandled::report(translation, annotations, &summary.handled)?;
         let basic = if is_closed { None } else { read_or_close(translation, annotations, &summary, allowed)? };
         let is_closed = basic.is_none();
         let mut backend = basic.unwrap_or_default();
         backend.secret_fields = secret_fields(&summary, annotations);
-        backend.by_target_port = summary.has(|options| options.like_nginx);
+        let is_like_nginx = summary.has(|options| options.like_nginx);
+        backend.by_target_port = is_like_nginx;
         if summary.passthrough.is_some() && !is_closed {
             backend.policy.insert("passthrough".to_owned(), "true".into());
         }
@@ -137,6 +117,12 @@ impl IngressAnnotations {
         });
         let is_canary = summary.is_canary();
         let balance = backend.balance.as_deref().unwrap_or(basic::DEFAULT_BALANCE).to_owned();
+        let settings = TargetSettings {
+            https_redirect: translation.setting("https_redirect")?,
+            public_https_port: translation.setting("public_https_port")?,
+            hsts: translation.setting("hsts")?,
+        };
+        let haproxy = translation.get(Query::haproxy_version())?;
         let context = Some(PlanContext {
             summary,
             is_closed,
@@ -146,7 +132,7 @@ impl IngressAnnotations {
             marks,
             keeps_options: false,
         });
-        Ok(AppliedAnnotations { context, is_closed, is_canary, backend, passthrough, haproxy })
+        Ok(AppliedAnnotations { context, is_closed, is_canary, is_like_nginx, backend, passthrough, haproxy })
     }
 }
 
@@ -180,11 +166,20 @@ fn read_or_close(
         }
         Ok(backend) => {
             let rules = BackendRules::for_backend(&backend, HaproxyVersion::default());
-            let is_printable =
-                is_default(&rules) || translation.value(Query::new("rules", FIELD, json!([rules]))) == true;
-            Ok(is_printable.then_some(backend))
+            let printed =
+                translation.try_part(PartLabel::new(FIELD), |translation| check_printable(translation, &rules))?;
+            Ok(printed.map(|()| backend))
         }
     }
+}
+
+/// Fails if a template cannot print the rules.
+pub(super) fn check_printable(translation: &mut Translation, rules: &BackendRules) -> Result<()> {
+    if is_default(rules) {
+        return Ok(());
+    }
+
+    translation.get(Query::new("rules", "", json!([rules])))
 }
 
 fn read_basic(

@@ -1,25 +1,32 @@
-//! Gives the planned paths their backends, and encodes them as map entries.
+//! Gives the planned paths their backends, and declares both.
 
 use std::collections::BTreeMap;
 
-use crate::translation::{Finding, Metadata, Result, Stop, Translation, to_text};
+use crate::translation::{Finding, Metadata, PartLabel, Result, Stop, Translation, to_text};
 use route_model::{CLOSED_BACKEND, Route, Target, text};
-use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::admission::AppliedAnnotations;
 use crate::{
-    backends::{Backend, BackendKind, into_map, rules::BackendRules, shortened},
-    entries::{Encoder, EntryGroup, FIX_ROUTE},
+    backends::{
+        Backend, BackendKind,
+        declaration::{self, BackendOwner},
+        into_map,
+        rules::BackendRules,
+        shortened,
+    },
+    closing::{ClosedRequests, close_route, guard_all_spellings},
+    entries::{Encoder, EntryGroup, FIX_ROUTE, declare_entries},
     ingress::{
         ServiceRef, Spec,
         backend::BackendVariant,
+        guards::closed_routes,
         plan::{AnnotatedPlan, PartialRoute, Plan, PlannedPath},
     },
     options::OptionMap,
 };
 
-/// The size limit for the settings of all paths. It keeps the result within the plugin's output limit.
+/// The size limit for the settings of all paths.
 const MAX_BYTES: usize = 14_000_000;
 /// The length of a backend's name before the suffix of its variant.
 const MAX_NAME: usize = 246;
@@ -30,36 +37,31 @@ pub(super) struct RouteBuilder<'a> {
     encoder: Encoder,
     /// The position of each backend, by its name.
     positions: BTreeMap<String, usize>,
-    pub(super) backends: Vec<UsedBackend>,
-    pub(super) parts: Vec<Part>,
+    backends: Vec<UsedBackend>,
+    parts: Vec<Part>,
 }
 
 /// A backend, and the paths that are skipped if it fails.
-#[derive(Serialize)]
-pub(super) struct UsedBackend {
+struct UsedBackend {
     backend: Backend,
     field: String,
     /// The path of the first field that names its Service.
     service_field: String,
-    #[serde(skip)]
     is_shared: bool,
 }
 
 /// Map entries that are declared or skipped together, such as those of a path.
-#[derive(Default, Serialize)]
-pub(super) struct Part {
+#[derive(Default)]
+struct Part {
     field: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<Finding>,
     /// The positions of its backends.
     backends: Vec<usize>,
     entries: Vec<EntryGroup>,
-    /// The data with which the template closes the path if this part fails. Only an Ingress with options has it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The data with which the path is closed if this part fails. Only an Ingress with options has it.
     closing: Option<ClosedFallback>,
 }
 
-#[derive(Serialize)]
 struct ClosedFallback {
     route: PartialRoute,
     path: String,
@@ -81,6 +83,21 @@ fn service_field(part: &str, kind: BackendKind) -> String {
         format!("{part}.backend.service.name")
     }
 }
+
+fn encode(
+    translation: &mut Translation,
+    encoder: Encoder,
+    route: &PartialRoute,
+    target: Target,
+) -> std::result::Result<Vec<EntryGroup>, Finding> {
+    let PartialRoute { name, hosts, matching, claimed, yields } = route.clone();
+    let targets = vec![target];
+    let checks = Vec::new();
+    let mut route = Route { name, hosts, listener: None, matching, targets, checks, shared: false, claimed, yields };
+    encoder.groups(translation, &mut route).map_err(|problem| Finding::invalid(problem, FIX_ROUTE))
+}
+
+// === impl RouteBuilder ===
 
 impl<'a> RouteBuilder<'a> {
     pub(super) fn new(metadata: &'a Metadata, applied: &'a AppliedAnnotations, encoder: Encoder) -> Self {
@@ -136,6 +153,28 @@ impl<'a> RouteBuilder<'a> {
         }
     }
 
+    /// Declares each backend and each part alone. A part is skipped if one of its backends has failed.
+    pub(super) fn declare(self, translation: &mut Translation) -> Result<()> {
+        let mut is_declared = Vec::new();
+        for UsedBackend { backend, field, service_field, .. } in self.backends {
+            let label = PartLabel::new(field).at(service_field);
+            let declared = translation
+                .try_part(label, |translation| declaration::declare(translation, backend, BackendOwner::Ingress))?;
+            is_declared.push(declared.is_some());
+        }
+
+        for part in self.parts {
+            let has_backends = part.backends.iter().all(|position| is_declared[*position]);
+            if has_backends && part.declare(translation)? {
+                continue;
+            }
+            if let Some(closing) = &part.closing {
+                closing.close(translation, self.encoder, &self.metadata.namespace, &part.field)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Declares the redirect and the HSTS of an Ingress without options, which `base` looks up by the backend.
     fn add_backend_settings(&self, translation: &mut Translation) {
         for UsedBackend { backend, .. } in &self.backends {
@@ -183,11 +222,7 @@ impl<'a> RouteBuilder<'a> {
         annotated: Option<&AnnotatedPlan>,
     ) -> PartResult {
         let (target, backends) = path.problem.clone().map_or_else(|| self.target(path, annotated), Err)?;
-        let PartialRoute { name, hosts, matching, claimed, yields } = path.route.clone();
-        let targets = vec![target];
-        let checks = Vec::new();
-        let route = Route { name, hosts, listener: None, matching, targets, checks, shared: false, claimed, yields };
-        Ok((backends, self.encoder.groups(translation, route).map_err(|problem| Finding::invalid(problem, FIX_ROUTE))?))
+        Ok((backends, encode(translation, self.encoder, &path.route, target)?))
     }
 
     fn target(
@@ -260,5 +295,46 @@ impl<'a> RouteBuilder<'a> {
             )));
         }
         Backend { name, namespace: namespace.clone(), service: service.name.clone(), port: port.clone(), ..settings }
+    }
+}
+
+// === impl Part ===
+
+impl Part {
+    /// Returns whether it has succeeded.
+    fn declare(&self, translation: &mut Translation) -> Result<bool> {
+        let declared = translation.try_part(PartLabel::new(&self.field), |translation| match &self.problem {
+            Some(problem) => Err(Stop::Failed(problem.clone())),
+            None => declare_entries(translation, &self.entries),
+        })?;
+        Ok(declared.is_some())
+    }
+}
+
+// === impl ClosedFallback ===
+
+impl ClosedFallback {
+    /// Closes the path of a failed part, so that its requests reach no other route.
+    fn close(&self, translation: &mut Translation, encoder: Encoder, namespace: &str, field: &str) -> Result<()> {
+        if self.has_target {
+            let closed = translation.try_part(PartLabel::new(field), |translation| {
+                let entries = encode(translation, encoder, &self.route, Target::new(CLOSED_BACKEND));
+                declare_entries(translation, &entries.map_err(Stop::Failed)?)
+            })?;
+            if closed.is_some() {
+                translation.warn(&closed_routes());
+                return Ok(());
+            }
+        }
+
+        // The path's match is unknown, so everything below its literal start is closed.
+        if self.is_guarded && !self.route.hosts.is_empty() {
+            for host in &self.route.hosts {
+                close_route(translation, namespace, ClosedRequests::Prefix { host, path: &self.path });
+                guard_all_spellings(translation, host);
+            }
+            translation.warn(&closed_routes());
+        }
+        Ok(())
     }
 }

@@ -1,11 +1,11 @@
 //! The certificates of an Ingress, and its claims on TLS connections.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::translation::{Detail, Finding, Reason, Translation, annotation_field, non_empty, pair, to_text};
+use crate::translation::{Detail, Finding, Reason, Result, Translation, annotation_field, non_empty, pair, to_text};
 use route_model::{regex, text};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::admission::AppliedAnnotations;
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
     options::OptionMap,
 };
 
-/// A Secret that the snippet `_ingress-certificate` declares. Its key never reaches the plugin.
+/// A Secret that the snippet `_ingress-certificate` declares. Its key never reaches the translator.
 #[derive(Serialize)]
 pub(super) struct Certificate {
     field: String,
@@ -96,4 +96,20 @@ pub(super) fn report_unused(translation: &mut Translation, spec: &Spec, annotati
 
 fn has_secret(tls: &Tls) -> bool {
     !tls.secret_name.is_null() && tls.secret_name != ""
+}
+
+impl Certificate {
+    /// `extra_hosts` has the aliases and redirecting names, each with the host whose certificate it needs.
+    pub(super) fn declare(
+        &self,
+        translation: &mut Translation,
+        spec: &Value,
+        extra_hosts: &BTreeMap<String, String>,
+        applied: &AppliedAnnotations,
+    ) -> Result<()> {
+        let spec = matches!(self.entries, Entries::Annotated).then_some(spec);
+        let variables =
+            json!({ "tls": self, "spec": spec, "extra_hosts": extra_hosts, "is_like_nginx": applied.is_like_nginx });
+        translation.include("_ingress-certificate", variables)
+    }
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Planner, ScopedOptions};
 use crate::{
     annotations::defaults::DEFAULT_OPTIONS,
-    ingress::{certificates, guards, parent_wildcard, paths::IngressPath, plan::implicit, redirects},
+    ingress::{certificates, parent_wildcard, paths::IngressPath, plan::implicit, redirects},
     options::{HttpsRedirect, Options, is_on},
 };
 

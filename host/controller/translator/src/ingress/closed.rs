@@ -1,0 +1,162 @@
+//! Closes a protected Ingress whose unit has failed before it could declare the paths to close, such as for its size.
+//!
+//! It reads the Ingress piece by piece. If a piece fails too, the namespace's routes for its hosts are closed.
+
+use route_model::text;
+use serde_json::Value;
+
+use super::{
+    Rule, Spec,
+    facts::NamespaceHosts,
+    guards::{CloseCondition, IngressPathCloser, closed_routes, has_restriction},
+    owners::OWNERS,
+    summary::SUMMARIES,
+};
+use crate::{
+    closing::{ClosedRequests, close_route},
+    options::OptionMap,
+    policies::ingress::has_policies,
+    translation::{Query, Result, Translation, to_text},
+};
+
+const ANNOTATIONS: [&str; 2] = ["metadata", "annotations"];
+
+pub(crate) fn close(translation: &mut Translation) -> Result<()> {
+    let namespace: String = translation.get(Query::item(&["metadata", "namespace"]))?;
+    let name: String = translation.get(Query::item(&["metadata", "name"]))?;
+    let is_guarded: Option<bool> = SUMMARIES.first_field(translation, (&namespace, &name), "guarded")?;
+    if is_guarded == Some(false) {
+        return Ok(());
+    }
+
+    let hosts = rule_hosts(translation)?;
+    translation.on_failure(|translation| {
+        for host in &hosts {
+            close_host(translation, &namespace, host);
+        }
+        Ok(())
+    })?;
+
+    let annotations: OptionMap = translation.get(Query::item(&ANNOTATIONS))?;
+    let defaults = translation.default_annotations();
+    if is_guarded.is_none()
+        && !has_policies(translation, &namespace, &name, &annotations)
+        && !has_restriction(&annotations, &defaults)
+    {
+        return Ok(());
+    }
+
+    translation.warn(&closed_routes());
+    close_paths(translation, &namespace, &annotations, &defaults)
+}
+
+/// Returns the host of each rule. An Ingress without rules has the empty one.
+fn rule_hosts(translation: &mut Translation) -> Result<Vec<String>> {
+    let hosts: Vec<Value> = translation.get(Query::item_list(&["spec", "rules"], "host"))?;
+    if hosts.is_empty() {
+        return Ok(vec![String::new()]);
+    }
+
+    Ok(hosts.iter().map(|host| if host.is_null() { String::new() } else { to_text(host) }).collect())
+}
+
+fn close_host(translation: &mut Translation, namespace: &str, host: &str) {
+    if text::is_lower_word(host, 0..=253, ".*-") {
+        close_route(translation, namespace, ClosedRequests::Prefix { host, path: "/" });
+    }
+}
+
+fn close_paths(
+    translation: &mut Translation,
+    namespace: &str,
+    annotations: &OptionMap,
+    default_annotations: &OptionMap,
+) -> Result<()> {
+    let mut rules: Vec<Rule> = translation.get(Query::item(&["spec", "rules"]))?;
+    if rules.is_empty() {
+        rules.push(Rule::default());
+    }
+
+    // Only the owner of a host may claim its paths.
+    if translation.setting("untrusted_tenants")? {
+        rules.retain(|rule| {
+            let is_owner = OWNERS.find(translation, (rule.host(),)).is_some_and(|owner| owner == namespace);
+            if !is_owner {
+                close_host(translation, namespace, rule.host());
+            }
+            is_owner
+        });
+    }
+    if rules.is_empty() {
+        return Ok(());
+    }
+
+    let default_backend = translation.value(Query::item(&["spec", "defaultBackend"]));
+    let spec = &Spec { rules: Some(rules), default_backend, tls: None };
+    let closer = IngressPathCloser {
+        spec,
+        hosts: &NamespaceHosts::for_namespace(namespace),
+        annotations,
+        default_annotations,
+        has_facts: translation.count_vocabularies()? > 0,
+        normalize_paths: translation.setting("normalize_paths")?,
+    };
+    closer.close(translation, CloseCondition::Now)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::translation::testing::{Translated, record};
+
+    fn close_with(fields: &Value) -> Translated {
+        let paths = json!([{ "path": "/admin", "pathType": "Exact" }]);
+        let mut world = json!({
+            "item  metadata namespace": "shop",
+            "item  metadata name": "web",
+            "item-list  spec rules host": ["a.test"],
+            "item  spec rules": [{ "host": "a.test", "http": { "paths": paths } }],
+        });
+        for (lookup, result) in fields.as_object().into_iter().flatten() {
+            world[lookup] = result.clone();
+        }
+        record(&world, close)
+    }
+
+    #[test]
+    fn only_an_ingress_that_may_be_protected_is_closed() {
+        for (fields, is_closed) in [
+            (json!({}), false),
+            (json!({ "first ingress-options shop web guarded": true }), true),
+            (json!({ "item  metadata annotations": { "haptic.rs/hsts": "1" } }), false),
+            (json!({ "item  metadata annotations": { "haptic.rs/allow-list": "::1" } }), true),
+            (json!({ "item  metadata annotations": { "haptic.rs/route-policy": "a" } }), true),
+            (json!({ "setting default_annotations": { "haptic.rs/auth-url": "http://a/" } }), true),
+            (json!({ "first _route-policy-targets shop ingress web": { "name": "a" } }), true),
+        ] {
+            let expected = if is_closed { &["path-exact.map a.test/admin haptic-closed"][..] } else { &[] };
+            assert_eq!(close_with(&fields).entries(), expected, "{fields}");
+        }
+    }
+
+    #[test]
+    fn unreadable_paths_close_the_hosts_within_the_namespace() {
+        let closed = close_with(&json!({ "first ingress-options shop web guarded": true, "item  spec rules": [1] }));
+
+        assert_eq!(closed.reasons(), ["RouteClosed", "InvalidValue"]);
+        assert_eq!(closed.fallback_entries()[0], "closed-paths.map shop|a.test/ true");
+    }
+
+    #[test]
+    fn an_untrusted_tenant_claims_no_path_of_a_foreign_host() {
+        let closed = close_with(&json!({
+            "first ingress-options shop web guarded": true,
+            "setting untrusted_tenants": true,
+            "first ingress-host-owners a.test": "other",
+        }));
+
+        assert_eq!(closed.entries(), ["closed-paths.map shop|a.test/ true", "closed-namespaces.map shop true"]);
+    }
+}
