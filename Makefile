@@ -46,12 +46,12 @@ fmt: toolchain ## Format all code
 
 .PHONY: generate
 generate: toolchain ## Regenerate the table of native annotations, crds/, charts/libraries, the generated pages and the values schema
-	$(CARGO) run --quiet --package haptic-generate -- charts/library-sources
+	$(CARGO) run --quiet --bin generate -- charts/library-sources
 	$(MAKE) libraries
 	@# The CRD of RoutePolicy quotes the libraries that the binary embeds.
 	$(MAKE) build-debug
 	$(DEBUG) crds --out crds
-	$(CARGO) run --quiet --package haptic-generate -- --haptic $(DEBUG)
+	$(CARGO) run --quiet --bin generate -- --haptic $(DEBUG)
 
 .PHONY: cluster
 cluster: announce-debug haproxies cluster-tools build-debug ## Start a local Kubernetes cluster
@@ -142,7 +142,7 @@ libraries: ## Pack charts/library-sources into charts/libraries
 
 .PHONY: generate-charts
 generate-charts: helm-tools promtool haproxies build-tests ## Regenerate the chart schemas, values reference and expected manifests
-	$(CARGO) run --quiet --package haptic-generate -- charts/haptic
+	$(CARGO) run --quiet --bin generate -- charts/haptic
 	HAPTIC_BLESS=1 $(RUN_TESTS) --filter cases:: --filter queries:: e2e/charts
 
 .PHONY: check-generated
@@ -153,5 +153,5 @@ check-generated: build-debug ## Fail if a file that `make generate` writes is ou
 	@fresh=$$(mktemp -d) && trap 'rm -rf "$$fresh"' EXIT && \
 	  tests/tools/pack-libraries.sh $(DEBUG) "$$fresh" && \
 	  diff -ru charts/libraries "$$fresh" || { echo "error: charts/libraries is out of date: run make libraries" >&2; exit 1; }
-	@$(CARGO) run --quiet --package haptic-generate -- --check --haptic $(DEBUG)
+	@$(CARGO) run --quiet --bin generate -- --check --haptic $(DEBUG)
 	@$(RECORD_SOURCES)

@@ -9,7 +9,7 @@ use crate::{existing, path_from, repository_path, target_directory};
 pub struct BuiltinPlugin {
     pub name: &'static str,
     pub module: &'static [u8],
-    /// The module's machine code.
+    /// The module's compressed machine code.
     pub image: &'static [u8],
 }
 

@@ -67,7 +67,8 @@ impl PluginHost {
 
     fn embedded(&self, bytes: &[u8]) -> Option<Component> {
         let image = self.embedded.iter().find(|embedded| embedded.module == bytes)?.image;
-        let loaded = TrustedImage::assume_trusted(image).component(&self.engine);
+        let image = zstd::decode_all(image).map_err(wasmtime::Error::from);
+        let loaded = image.and_then(|image| TrustedImage::assume_trusted(&image).component(&self.engine));
         loaded.inspect_err(|error| tracing::warn!(%error, "ignoring the embedded plugin image; compiling")).ok()
     }
 }

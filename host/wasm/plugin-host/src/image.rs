@@ -6,6 +6,7 @@ use wasmtime::{Engine, component::Component};
 #[derive(Clone, Copy)]
 pub struct EmbeddedModule {
     pub module: &'static [u8],
+    /// Compressed with Zstandard.
     pub image: &'static [u8],
 }
 

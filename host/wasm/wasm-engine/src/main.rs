@@ -1,8 +1,10 @@
-//! `haptic-precompile TARGET MODULE IMAGE` compiles a built-in plugin for the binary to embed.
+//! `haptic-precompile TARGET MODULE IMAGE` compiles a built-in plugin for the binary to embed, and compresses it.
 
 use std::{env, fs};
 
 use wasmtime::{Engine, Error, Result};
+
+const COMPRESSION_LEVEL: i32 = 9;
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -12,5 +14,7 @@ fn main() -> Result<()> {
     let mut config = haptic_wasm_engine::config();
     // With an explicit target, the code uses no optional feature of the builder's CPU.
     config.target(target)?;
-    Ok(fs::write(image, Engine::new(&config)?.precompile_component(&fs::read(module)?)?)?)
+    let code = Engine::new(&config)?.precompile_component(&fs::read(module)?)?;
+
+    Ok(fs::write(image, zstd::encode_all(&code[..], COMPRESSION_LEVEL)?)?)
 }
