@@ -192,7 +192,7 @@ impl Shop {
     /// Writes a library as `haptic library export` does, so that a test may edit it, and returns the manifest's path.
     /// Adds the library to the configuration, unless it already refers to it.
     pub fn export_library(&self, name: &str) -> Result<String> {
-        let packed = fs::read_to_string(repository_path(&format!("charts/libraries/{name}.yaml")))?;
+        let packed = fs::read_to_string(repository_path(format!("charts/libraries/{name}.yaml")))?;
         let mut library: serde_norway::Value = serde_norway::from_str(&packed)?;
         let origin = format!("{name}@{}", env!("CARGO_PKG_VERSION"));
         library["metadata"]["annotations"]["haptic.rs/copy-of"] = origin.into();
@@ -203,13 +203,17 @@ impl Shop {
         Ok(path)
     }
 
-    /// Exports a library, and appends text to one of its snippets.
-    pub fn append_to_snippet(&self, library: &str, snippet: &str, text: &str) -> Result<()> {
+    /// Exports a library, and edits the templates of some of its snippets.
+    pub fn edit_snippets(&self, library: &str, snippets: &[String], edit: impl Fn(&str) -> String) -> Result<()> {
         let path = self.export_library(library)?;
         let mut manifest: serde_json::Value = serde_norway::from_str(&self.read(&path)?)?;
-        let template = &mut manifest["spec"]["templateSnippets"][snippet]["template"];
-        let original = template.as_str().with_context(|| format!("{library} has no snippet `{snippet}`"))?;
-        *template = format!("{original}{text}\n").into();
+        for snippet in snippets {
+            let template = &mut manifest["spec"]["templateSnippets"][snippet]["template"];
+            let original = template.as_str().with_context(|| format!("{library} has no snippet `{snippet}`"))?;
+            let edited = edit(original);
+            anyhow::ensure!(edited != original, "the edit of `{snippet}` changes nothing");
+            *template = edited.into();
+        }
         self.write(&path, &manifest.to_string())
     }
 

@@ -1,6 +1,6 @@
 //! Converts Ingresses and the policies of Envoy Gateway to Gateway API objects and RoutePolicies.
 //!
-//! The crate does not interpret annotations. The plugin `routes` has turned them into options and routes, which a
+//! The crate does not interpret annotations. The translator has turned them into options and routes, which a
 //! render returns as the outline of each Ingress. The caller's [`ClusterSimulator`] renders each state of the
 //! migration, and an Ingress is left as it is if any of them is unsafe.
 
@@ -52,7 +52,7 @@ pub struct InputIngress {
     pub hosts: BTreeSet<String>,
     /// Whether it is to be converted. The others only take part in the check.
     pub is_selected: bool,
-    /// The routes and options that the plugin `routes` derived from it. `None` if the render skipped the Ingress.
+    /// The routes and options that the translator derived from it. `None` if the render skipped the Ingress.
     pub outline: Option<Value>,
     /// Whether its current controller restricts access in a way that haptic does not.
     pub is_unprotected: bool,

@@ -1,4 +1,4 @@
-//! The outline of an Ingress, as `plugins/routing/routes/src/ingress/declarations/outline.rs` writes it.
+//! The outline of an Ingress, as `host/controller/translator/src/ingress/declarations/outline.rs` writes it.
 
 use std::collections::BTreeMap;
 

@@ -10,7 +10,6 @@ use haptic_config::BUNDLED_LIBRARIES;
 use haptic_translator::{KeyResolution, Table, resolve_keys};
 use route_options::Key;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::{
     controller::NginxInstallation, ingress::ParsedIngress, input::MigrationInput, objects::texts,

@@ -46,6 +46,7 @@ impl LoadedLibrary {
     ///
     /// # Errors
     /// Rejects an edited copy from another release.
+    #[expect(clippy::result_large_err, reason = "it runs once for each library")]
     pub(crate) fn from_object((raw, library): Library) -> Result<Self, Finding> {
         let spec = library.spec;
         if let Some(original) = find_unedited(&raw.name, &spec) {

@@ -25,6 +25,7 @@ impl MinHaproxy {
         declared.max_by_key(|minimum| minimum.version)
     }
 
+    #[expect(clippy::result_large_err, reason = "it runs once for each configuration")]
     pub(crate) fn check(&self, haproxy: MinorVersion) -> Result<(), Finding> {
         let Self { version, library, config } = self;
         if haproxy >= *version {

@@ -174,8 +174,8 @@ fn attributes_server_line_to_object_and_server_calls() {
     assert_eq!(found.author.object.as_deref(), Some("Ingress shop/web"));
     assert!(found.author.object_at.as_deref().unwrap().contains("objects.yaml:"), "{found:?}");
     let [template] = found.author.templates.as_slice() else { panic!("{found:?}") };
-    assert!(template.template.ends_with("snippet _backend"), "{template:?}");
-    assert_in_manifest(template, "server(");
+    assert!(template.template.ends_with("snippet ingress"), "{template:?}");
+    assert_in_manifest(template, "haptic:ingress");
 }
 
 #[test]

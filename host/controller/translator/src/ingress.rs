@@ -62,6 +62,7 @@ struct Http {
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
+#[expect(clippy::struct_field_names, reason = "Kubernetes names the fields")]
 pub(crate) struct Path {
     path: Value,
     path_type: Value,

@@ -131,7 +131,7 @@ pub(crate) fn extend_list(earlier: Option<&Vec<String>>, list: &mut Option<Vec<S
     }
 }
 
-// The macro calls these for each field, so inlining them would enlarge the plugin.
+// The macro calls these for each field, so inlining them would enlarge the binary.
 #[inline(never)]
 fn take_if_set<T>(field: &mut Option<T>, winner: &mut Option<T>) {
     if winner.is_some() {

@@ -1,5 +1,5 @@
 //! The values of [`Finding::detail`](crate::Finding::detail) that the host reads. The route list sets [`ROUTE_SKIPPED`].
-//! The enum `Detail` in `plugins/routing/translation` describes the others.
+//! The enum `Detail` of the translator describes the others.
 
 pub const CANARY_DEFAULT_BACKEND: &str = "CanaryDefaultBackend";
 pub const CLOSED_BY_NEIGHBOUR: &str = "ClosedByNeighbour";

@@ -15,7 +15,7 @@ pub(crate) mod syntaxes;
 
 /// Calls a macro with all declarations, each of the form `Variant(field: Type) = "name" { properties }`.
 ///
-/// The types are resolved where the macro is called. An option without a field is a parameter that the plugin `routes`
+/// The types are resolved where the macro is called. An option without a field is a parameter that the translator
 /// replaces by other options. The methods of [`OptionName`](crate::OptionName) describe the properties.
 #[macro_export]
 macro_rules! with_options {

@@ -22,7 +22,7 @@ use serde_json::{Map, Value};
 use crate::FormName;
 
 /// The definition of one annotation key, in the native table or in that of another controller.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Key {
     pub text: String,

@@ -1,6 +1,6 @@
 //! The declaration of each option that annotations and RoutePolicies set.
 //!
-//! The plugin `routes`, the CRD of RoutePolicy, the table of the `haptic.rs/` annotations and the converter derive from
+//! The translator, the CRD of RoutePolicy, the table of the `haptic.rs/` annotations and the converter derive from
 //! it. `docs/development/adding-an-option.md` has an example.
 
 mod declarations;

@@ -34,7 +34,7 @@ cases:
 
   # The fuel runs out after a route's translation.
   - name: out-of-fuel
-    edited_library: {name: gateway-routes, snippet: _gateway-route, append: *exhaust}
+    edited_library: {name: gateway, snippets: [gateway-httproute, gateway-grpcroute], append: *exhaust}
     routes:
       - {name: heavy, hostnames: [a.<host>], rules: [{path: /admin, policy: policy-1}]}
       - {name: heavy-wildcard, hostnames: ["*.b.<host>"], rules: [{path: /admin, policy: policy-1}]}
@@ -52,7 +52,7 @@ cases:
 
   # The fuel runs out before the Ingress has declared any path to close.
   - name: ingress
-    edited_library: {name: ingress, snippet: _ingress-annotations, append: *exhaust}
+    edited_library: {name: ingress, snippets: [ingress], before_translation: *exhaust}
     ingresses:
       - {name: heavy, host: a.<host>, paths: [/admin], annotations: {haptic.rs/allow-list: <client>}}
       - {name: heavy-named, host: b.<host>, paths: [/admin], annotations: {haptic.rs/route-policy: policy-1}}

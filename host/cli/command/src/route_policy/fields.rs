@@ -1,6 +1,6 @@
 //! Derives the schema and the description of a field from the declaration of its option.
 //!
-//! The plugin `routes` parses the values. A pattern here accepts at least what its parser accepts, including
+//! The translator parses the values. A pattern here accepts at least what its parser accepts, including
 //! surrounding white space, and uses only syntax that Go's `regexp` has too.
 
 use std::collections::BTreeMap;

@@ -81,10 +81,10 @@ fn an_edited_copy_of_another_release_is_rejected() {
 fn an_edited_export_of_this_release_loads_and_meets_requirements() {
     let mut copy = exported("ingress");
     copy["metadata"]["name"] = "mine".into();
-    copy["spec"]["templateSnippets"]["_backend"]["template"] = "# edited".into();
+    copy["spec"]["templateSnippets"]["_backend-rules"]["template"] = "# edited".into();
 
     let candidate = load("mine tcp", &[copy], json!({})).unwrap();
-    assert_eq!(&*candidate.templates.snippets["_backend"].source, "# edited");
+    assert_eq!(&*candidate.templates.snippets["_backend-rules"].source, "# edited");
     assert_eq!(candidate.warnings, []);
 }
 

@@ -29,7 +29,7 @@ fn the_error_names_what_to_use_instead() {
         ("frontend/20-responses", "hook `frontend`"),
         ("frontends/50-https", "bind_options"),
         ("frontends/70-tcp", "hook `frontend-tcp`"),
-        ("_backend", "hook `route-backend`"),
+        ("_backend-rules", "hook `route-backend`"),
         ("ingress-annotations", "hook `route-backend`"),
         ("access-log", "setting access_log"),
     ] {

@@ -22,6 +22,7 @@ pub(super) struct Snippet {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_field_names, reason = "the plugin `nginx` names the fields")]
 struct Directive {
     line: u64,
     directive: String,

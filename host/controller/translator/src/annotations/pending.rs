@@ -19,7 +19,7 @@ pub(super) struct PendingLookups {
     pub(super) forms: Vec<String>,
     /// The YAML texts to parse, by their key.
     pub(super) documents: BTreeMap<String, String>,
-    /// The patterns and texts to match with Unicode support, which the plugin omits for its size.
+    /// The patterns and texts to match with Unicode support.
     pub(super) matches: Vec<[String; 2]>,
 }
 

@@ -223,8 +223,7 @@ impl BackendInput {
         let slices = self.slices.iter().map(|slice| json!(slice)).collect();
         let mut copies = Vec::new();
         for group in nearby::groups(NearbyInput { distribution, slices, adds_backends }) {
-            let slices: Vec<Slice> =
-                decode(&Value::from(group.slices).to_string()).map_err(|error| error.to_string())?;
+            let slices: Vec<Slice> = decode(&Value::from(group.slices).to_string())?;
             let name = shortened(format!("{}:{}", self.backend.name, group.name));
             copies.push(NearbyCopy { name, place: group.place, servers: servers(&slices, port_name) });
         }

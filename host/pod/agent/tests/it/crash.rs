@@ -53,7 +53,7 @@ async fn agent_crash_at_any_step_recovers_the_old_or_the_new_set() {
             for step in ApplyStep::ALL {
                 let reached = match mode {
                     ApplyMode::Auto => step != ApplyStep::Reloading,
-                    _ => !matches!(step, ApplyStep::OpsRunning | ApplyStep::OpsRan),
+                    ApplyMode::Reload => !matches!(step, ApplyStep::OpsRunning | ApplyStep::OpsRan),
                 };
                 // `large_files` covers this step.
                 if !reached || step == ApplyStep::Acknowledged {

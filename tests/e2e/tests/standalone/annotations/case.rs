@@ -84,13 +84,23 @@ pub(super) enum IngressPath {
     Detailed { path: String, path_type: Option<String>, service: Option<String> },
 }
 
-/// Text to append to a snippet in an export of a bundled library.
+/// Texts to add to the snippets of units in an export of a bundled library.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct LibraryEdit {
     pub(super) name: String,
-    pub(super) snippet: String,
-    pub(super) append: String,
+    pub(super) snippets: Vec<String>,
+    #[serde(default)]
+    before_translation: String,
+    #[serde(default)]
+    append: String,
+}
+
+impl LibraryEdit {
+    pub(super) fn apply(&self, template: &str) -> String {
+        let call = "{{ translate(";
+        template.replace(call, &[&self.before_translation, call].concat()) + &self.append
+    }
 }
 
 /// The headers that must be the same with nginx and haptic.

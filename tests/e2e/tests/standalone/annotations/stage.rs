@@ -150,7 +150,7 @@ impl Stage {
         merge(&mut config["spec"], &case.config);
         shop.write(CONFIG, &config.to_string())?;
         if let Some(edit) = &case.edited_library {
-            shop.append_to_snippet(&edit.name, &edit.snippet, &edit.append)?;
+            shop.edit_snippets(&edit.name, &edit.snippets, |template| edit.apply(template))?;
         }
 
         let plugin = |name: &String| {

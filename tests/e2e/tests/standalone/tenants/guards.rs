@@ -97,8 +97,11 @@ on_haproxy!(large_objects_stay_protected:
 #[ignore = "make test-proxy"]
 async fn ingress_that_runs_out_of_fuel_is_closed() -> Result<()> {
     let shop = open("annotations").await?;
-    let exhaust = "{% if \"exhaust\" in annotations %}{% for _ in range(9999) %}{{ (\"x\" * 1000000) | length }}{% endfor %}{% endif %}";
-    shop.append_to_snippet("ingress", "_ingress-annotations", exhaust)?;
+    let exhaust = "{% if \"exhaust\" in (item.metadata.annotations or {}) %}{% for _ in range(9999) %}{{ (\"x\" * 1000000) | length }}{% endfor %}{% endif %}";
+    let call = "{{ translate(";
+    shop.edit_snippets("ingress", &["ingress".to_owned()], |template| {
+        template.replace(call, &[exhaust, call].concat())
+    })?;
     let [open, protected] = host("fuel", &["/admin".to_owned()], "haptic.rs/allow-list", "127.0.0.0/8");
     write(&shop, "fuel", &[open, annotated(protected, "exhaust", "true")])?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;

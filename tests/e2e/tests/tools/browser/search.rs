@@ -20,7 +20,7 @@ async fn finds_a_line_by_number_and_by_text() -> Result<()> {
         "server web-1",
         "Ingress shop/web",
         "ingresses.yaml:",
-        "HAProxyTemplateLibrary default/ingress, snippet _backend",
+        "HAProxyTemplateLibrary default/ingress, snippet ingress",
         "ingress.yaml:",
     ] {
         ensure!(found.contains(expected), "{expected}:\n{found}");

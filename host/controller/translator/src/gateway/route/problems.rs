@@ -88,7 +88,7 @@ impl RouteProblems {
             let label = format!("{}: ", parent.label);
             match &parent.problem {
                 Some(problem) => {
-                    conditions.report_at(translation, ACCEPTED, Some(problem), &label, Some(&parent.field))
+                    conditions.report_at(translation, ACCEPTED, Some(problem), &label, Some(&parent.field));
                 }
                 None => conditions.add(ACCEPTED, invalid.as_ref()),
             }
