@@ -35,6 +35,10 @@ wrapper=$(cksum <rustc-wrapper.sh)
 "${CARGO:-cargo}" build --locked --release --target wasm32-wasip2 --target-dir "$target" \
   --config "target.wasm32-wasip2.rustflags=['--cfg=wrapper_${wrapper%% *}']"
 
+# The directory may have the modules of plugins that no longer exist.
+for module in "$output"/*.wasm; do
+  compgen -G "*/$(basename "$module" .wasm)/Cargo.toml" >/dev/null || rm -f "$module"
+done
 for manifest in {filters,handlers,routing,validators}/*/Cargo.toml; do
   grep -q '^crate-type = .*"cdylib"' "$manifest" || continue
   plugin=$(basename "$(dirname "$manifest")")
