@@ -6,6 +6,8 @@ local ERROR, NEED_ROOM, ABRT_DONE, SHUT_DONE, EOS = 0x4, 0x200, 0x10000, 0x20000
 local MILLISECONDS = { us = 0.001, [""] = 1, ms = 1, s = 1000, m = 60000, h = 3600000, d = 86400000 }
 -- A client writes the headers and the only message of a gRPC call within this time.
 local MESSAGE_DELAY_MS = 5
+-- A short body with a length is no stream, so it may take longer.
+local SHORT_BODY_BYTES, SHORT_BODY_DELAY_MS = 8192, 250
 -- A full buffer does not wake the stream.
 local POLL_MS = 250
 
@@ -47,7 +49,9 @@ local function last_status(txn)
 end
 
 core.register_action("haptic_await_message", { "http-req" }, function(txn)
-  local is_waiting = txn.f:req_body_len() == 0 and has_time_left(txn, "txn.message_deadline", MESSAGE_DELAY_MS)
+  local bytes, delay = tonumber(txn.sf:req_fhdr("content-length")), SHORT_BODY_DELAY_MS
+  if not bytes or bytes > SHORT_BODY_BYTES then bytes, delay = 1, MESSAGE_DELAY_MS end
+  local is_waiting = txn.f:req_body_len() < bytes and has_time_left(txn, "txn.message_deadline", delay)
   return is_waiting and act.YIELD or act.CONTINUE
 end)
 
