@@ -39,7 +39,7 @@ impl DocsOptions {
             self.print_section(&section)?;
         } else if let Some(explanation) = Explanation::find(topic) {
             self.output.print(&explanation, || explanation.text())?;
-        } else if let Some(section) = Section::with_unique_anchor(topic) {
+        } else if let Some(section) = Section::with_unique_anchor(topic).filter(|_| !topics::is_ambiguous(topic)) {
             self.print_section(&section)?;
         } else {
             let (name, _) = topics::split_anchor(topic);

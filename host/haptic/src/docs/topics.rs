@@ -35,6 +35,12 @@ fn find_page(name: &str) -> Option<Page> {
     only(Page::all().filter(|page| page.topic().ends_with(&last_part)))
 }
 
+/// Returns whether several pages have this name.
+pub(super) fn is_ambiguous(name: &str) -> bool {
+    let last_part = format!("/{}", name.to_lowercase());
+    Page::all().filter(|page| page.topic().ends_with(&last_part)).count() > 1
+}
+
 fn with_topic(topic: &str) -> Option<Page> {
     Page::all().find(|page| page.topic() == topic)
 }
