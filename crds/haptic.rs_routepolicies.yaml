@@ -685,7 +685,7 @@ spec:
                   type: string
                   x-kubernetes-validations:
                   - message: must be up to 32 texts
-                    rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f,]{1,256})\s*$''')
+                    rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]{1,256})\s*$''')
                 maxItems: 32
                 minItems: 1
                 nullable: true
@@ -1034,7 +1034,7 @@ spec:
                   type: string
                   x-kubernetes-validations:
                   - message: must be up to 32 texts
-                    rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f,]{1,256})\s*$''')
+                    rule: self.matches(r'''^\s*(?:[^\x00-\x1f\x7f]{1,256})\s*$''')
                 maxItems: 32
                 minItems: 1
                 nullable: true

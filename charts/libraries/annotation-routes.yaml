@@ -13,11 +13,32 @@ spec:
       type: string
       pattern: ^[A-Za-z0-9._-]{1,128}$
   templateSnippets:
+    units/38-default-annotations:
+      template: '{{ translate("haptic:units/38-default-annotations", none) }}'
+    units/40-annotations:
+      template: '{{ translate("haptic:units/40-annotations", none) }}'
+    _annotations-reader:
+      template: '{{ translate("haptic:_annotations-reader", item) }}'
+    units/41-default-access:
+      template: '{{ translate("haptic:units/41-default-access", none) }}'
+    _default-access:
+      template: '{{ translate("haptic:_default-access", item) }}'
+    units/41-default-checks:
+      template: '{{ translate("haptic:units/41-default-checks", none) }}'
+    _default-checks:
+      template: '{{ translate("haptic:_default-checks", item) }}'
+    units/42-address-lists:
+      template: '{{ translate("haptic:units/42-address-lists", none) }}'
+    _address-list:
+      template: '{{ translate("haptic:_address-list", item) }}'
+    units/56-login-callbacks:
+      template: '{{ translate("haptic:units/56-login-callbacks", none) }}'
+    _login-callbacks:
+      template: '{{ translate("haptic:_login-callbacks", item) }}'
+    units/61-haptic-annotation-services:
+      template: '{{ translate("haptic:units/61-haptic-annotation-services", none) }}'
     annotation-service:
-      template: |
-        {% set wanted = {"name": item[0] ~ "_-_" ~ item[1] ~ "_" ~ item[2] ~ ":" ~ item[3], "kind": "shared",
-            "namespace": item[0], "service": item[1], "port": item[2], "policy": collected("annotation-services", *item) | first} %}
-        {% with own_rules = none %}{% include "_backend" %}{% endwith %}
+      template: '{{ translate("haptic:annotation-service", item) }}'
     backends/52-annotated:
       template: |
         {# Loaded from the start, so that selecting one of them needs no reload. Before 3.4, every new backend needs one. #}
@@ -36,7 +57,3 @@ spec:
     defaults/30-affinity:
       template: |
         dynamic-cookie-key {{ affinity_cookie_key }}
-    units/61-haptic-annotation-services:
-      template: |
-        {# Runs after the BackendTLSPolicies are read. #}
-        {{ render_each("annotation-service", collected_keys("annotation-services")) }}

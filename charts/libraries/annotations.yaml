@@ -14,8 +14,6 @@ spec:
     - route-access
     - route-rules
     - annotation-routes
-    plugins:
-    - routes
   extraContext:
     default_annotations: {}
     shared_secrets: []
@@ -914,80 +912,8 @@ spec:
                 service:
                   x-kubernetes-preserve-unknown-fields: true
   templateSnippets:
-    _address-list:
-      template: |
-        {% do translate("haptic_address_list", item) %}
-    _annotations-reader:
-      template: |
-        {# Reports the findings of the annotations of the Ingress `item`, and emits their summary. #}
-        {% set metadata, reports = select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]), false %}
-        {% from "_annotations" import settings, tables_with %}
-        {% from "_ingress-policies" import annotations, policies %}
-        {% set keys, claimed = annotations | reject("startingwith", "kubectl.kubernetes.io/") | list, hook("handled-annotations") | split | list %}
-        {% set summary = translate("haptic_ingress_options", {"metadata": metadata, "spec": item.spec, "annotations": select_keys(annotations, keys),
-            "claimed": claimed, "tables": result_of(tables_with, keys | map("basename") | list), "defaults": collected("annotation-defaults") | first,
-            "default_annotations": default_annotations or {}, "settings": settings}) %}
-        {% set summary = dict(summary, closed=true, guarded=true) if policies and policies.closed else summary %}
-        {{ emit("ingress-options", key=[metadata.namespace, metadata.name], value=summary) }}
-        {% if summary.options | dig("canary") %}
-          {% set is_unenforced = translate("haptic_unhandled_annotations", {"annotations": annotations,
-              "keys": annotations | reject("in", claimed + (summary.handled or [])) | list, "unenforced_access_control": unenforced_access_control}) %}
-          {% if not (is_unenforced or summary.closed) %}
-            {% do translate("haptic_ingress_canary", {"metadata": item.metadata, "spec": item.spec, "summary": summary}) %}
-          {% endif %}
-        {% endif %}
-    _annotations:
-      template: |
-        {% set settings = {"unenforced_access_control": unenforced_access_control, "max_header_bytes": max_header_bytes,
-            "https_redirect": https_redirect, "hsts": hsts, "server_timeout": server_timeout, "tls_passthrough": tls_passthrough is true} %}
-
-        {# Returns the tables with only these rows, because the whole tables would be most of a filter's input. #}
-        {% macro tables_with(names) %}
-          {% macro reduced(table) %}{{ returns(dict(table, keys=select_keys(table["keys"], names))) }}{% endmacro %}
-          {{ returns(results_of(reduced, annotation_vocabularies.values())) }}
-        {% endmacro %}
-    _default-access:
-      template: |
-        {% do translate("haptic_default_access", dict(item, namespace=installation.namespace)) %}
-    _default-checks:
-      template: |
-        {% do translate("haptic_default_checks", item) %}
-    _login-callbacks:
-      template: |
-        {% do translate("haptic_ingress_callbacks", [item.metadata.namespace, item.metadata.name]) %}
     _lookup-tables:
       template: |
-        {% from "_annotations" import tables_with %}
-        {{ returns(result_of(tables_with, key)) }}
-    units/38-default-annotations:
-      template: |
-        {% from "_annotations" import tables_with, settings %}
-        {% do translate("haptic_default_annotations", {"annotations": default_annotations or {}, "settings": settings,
-            "namespace": installation.namespace, "tables": result_of(tables_with, (default_annotations or {}) | map("basename") | list)}) %}
-    units/40-annotations:
-      template: |
-        {# Reads all annotations before any route is rendered, because canaries and client CAs concern other Ingresses too. #}
-        {% from "ingress-classes" import each_ingress %}
-        {% set concerns_all = annotation_vocabularies | length > 1 or default_annotations or collected_keys("_route-policy-kinds", "ingress") %}
-        {{ each_ingress("_annotations-reader", none if concerns_all else "metadata.annotations") }}
-    units/41-default-access:
-      template: |
-        {# The routes of Gateways get the access control of `default_annotations`. Client certificates need a listener's own validation. #}
-        {% if gateway_controller is defined and default_annotations %}
-        {{ render_each("_default-access", [{"default_auth": true}, {"default_auth": false}]) }}
-        {% endif %}
-    units/41-default-checks:
-      template: |
-        {# Declares the checks of `default_annotations` once, for all Ingresses and routes. #}
-        {% if default_annotations %}
-        {{ render_each("_default-checks", [{"namespace": installation.namespace}]) }}
-        {% endif %}
-    units/42-address-lists:
-      template: |
-        {# Loads each address list of a ConfigMap once, for all Ingresses that name it. #}
-        {{ render_each("_address-list", collected_keys("_address-list-sources")) }}
-    units/56-login-callbacks:
-      template: |
-        {# Reports the Ingresses whose login has a redirect path that another Ingress takes. #}
-        {% macro ingress_of(key) %}{{ returns(resources.ingresses.get_single(key[0], key[1])) }}{% endmacro %}
-        {{ render_each("_login-callbacks", results_of(ingress_of, collected_keys("_ingress-callbacks"))) }}
+        {# Returns the tables with only the rows that `key` names. #}
+        {% macro reduced(table) %}{{ returns(dict(table, keys=select_keys(table["keys"], key))) }}{% endmacro %}
+        {{ returns(results_of(reduced, annotation_vocabularies.values())) }}

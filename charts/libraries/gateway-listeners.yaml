@@ -73,98 +73,14 @@ spec:
         {{ bind_socket(frontend, key[0], collected("gateway-ports", key) | first, mode, by_sni and mode != "sni") }}
         {% endfor %}
         {% endmacro %}
-    _gateway-early-claims:
+    _gateway-listener-hosts:
       template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "early_claims", item.kind) %}
-    _gateway-early-name:
+        {% from "route-declarations" import add_listener %}
+        {% for entry in entries %}{{ add_listener(*entry) }}{% endfor %}
+    _lookup-hop-name:
       template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "early_name") %}
-    _gateway-early-offer:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "early_offer", item.kind) %}
-    _gateway-existing-service:
-      template: |
-        {% set id = item | dig("metadata", "annotations", "haptic.rs/gateway") %}
-        {% if id and item | dig("metadata", "labels", "haptic.rs/owner") and item | dig("spec", "type") != "ExternalName" %}
-          {{ emit("_gateway-existing-services", key=[id], value=item.metadata.name) }}
-        {% endif %}
-    _gateway-holder:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "holder") %}
-    _gateway-ingress-hosts:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% for map, key, value in result_of(run_stage, "ingress_hosts") %}{{ map_entry(map, key=key, value=value) }}{% endfor %}
-    _gateway-keep-service:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% if result_of(run_stage, "kept_service") %}{{ keep_resources("gateway-service", item) }}{% endif %}
-    _gateway-moved-paths:
-      template: |
-        {# Gives the route `item` the paths that no Ingress has, on a host that the Ingresses hold. Patterns need the library `annotations`. #}
-        {% from "_gateway" import run_stage %}
-        {% from "route-declarations" import declare_route %}
-        {% for route in result_of(run_stage, "moved_paths", item.kind) if route.match.type != "regex" or annotation_vocabularies is defined %}
-          {{ declare_route(route) }}
-        {% endfor %}
-    _gateway-route-hosts:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% for map, key, value in result_of(run_stage, "route_hosts", item.kind) %}{{ map_entry(map, key=key, value=value) }}{% endfor %}
-    _gateway-shared-ingress:
-      template: |
-        {# Claims the hosts of an Ingress. A canary serves nothing without its main Ingress. #}
-        {% set annotations = item | dig("metadata", "annotations") or {} %}
-        {% from "_ingress-guards" import close_paths %}
-        {% set metadata = select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]) %}
-        {% set summary = collected("ingress-options", metadata.namespace, metadata.name) | first | default(none) %}
-        {% if not summary | dig("options", "canary") %}
-          {# Without a summary, the names of the annotations decide whether the Ingress restricts access. #}
-          {% set guarded = summary.guarded if summary
-              else (annotations or default_annotations) and result_of(close_paths, item.spec, "failed-and-restricted") %}
-          {% if guarded and summary and default_annotations and not summary.closed %}
-            {# Routes get the access control of the defaults too, so only what the Ingress adds to it counts. #}
-            {% set own = namespace(restricts=(summary | dig("services") or {}) | items | map("last") | selectattr("restricts") | list
-                or collected("_route-policy-targets", metadata.namespace, "ingress", metadata.name) or "haptic.rs/route-policy" in annotations) %}
-            {% for name in annotations | map("basename") if name is endingwith("snippet") or name is startingwith("config-")
-                or annotation_vocabularies | items | map("last") | map("dig", "keys", name, "access") | select | list %}
-              {% set own.restricts = true %}
-            {% endfor %}
-            {% set guarded = own.restricts %}
-          {% endif %}
-          {% do translate("haptic_gateway_shared_ingress", {"metadata": metadata, "spec": item | dig("spec"),
-              "options": summary | dig("options"), "is_protected": guarded | bool, "untrusted_tenants": untrusted_tenants}) %}
-        {% endif %}
-    _gateway-shared-route:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "shared_route", item.kind) %}
-    _gateway-shared-tenant:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "shared_tenant", item.kind) %}
-    frontends/80-gateway-tenants:
-      template: |
-        {# A listener takes its host name from the wider ones, so routes and ListenerSets claim their names before any is programmed. #}
-        {% set classes = collected_keys("gateway-classes") | map("first") | list %}
-        {% if untrusted_tenants and classes %}
-          {{ render_each("_gateway-early-offer", resources.gateways.select("spec.gatewayClassName", classes)) }}
-          {% if collected("_gateway-early-gateways") | length %}
-            {{ render_each("_gateway-early-offer", resources.listenersets.list() if resources.listenersets is defined else []) }}
-            {% for name in ["listenersets", "httproutes", "grpcroutes", "tlsroutes"] if resources[name] is defined %}
-              {{ render_each("_gateway-early-claims", resources[name].list()) }}
-            {% endfor %}
-            {{ render_each("_gateway-early-name", collected_keys("_gateway-early-names")) }}
-          {% endif %}
-        {% endif %}
-    gateway-claims:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "claims") %}
+        {% from "_gateway" import hop_name %}
+        {{ returns(hop_name(*key)) }}
     gateway-hops:
       template: |
         {% from "_gateway" import hop_name %}
@@ -180,48 +96,6 @@ spec:
       template: |
         {% from "_gateway-binds" import binds %}
         {{ binds(item, "gateway", ["http", "https"]) }}
-    gateway-listeners:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% from "route-declarations" import add_listener %}
-        {% for entry in result_of(run_stage, "listeners") %}{{ add_listener(*entry) }}{% endfor %}
-    gateway-own-ports:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "own_ports") %}
-    gateway-pod-ports:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "pod_ports") %}
-    gateway-port:
-      template: |
-        {% from "_gateway" import run_stage, hop_name %}
-        {% set port = result_of(run_stage, "port") %}
-        {% for mode in ["https", "terminate"] if port.family == "tls" %}
-          {{ map_entry("routes.map", key=[port.socket, "/", mode, "||/"], value="gateway-hop:" ~ hop_name(item[0], item[1], mode)) }}
-        {% endfor %}
-        {{ emit("gateway-ports", key=item, value=port) }}
-    gateway-service:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "service") %}
-    gateway-set-claims:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "set_claims") %}
-    gateway-set-listeners:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% from "route-declarations" import add_listener %}
-        {% for entry in result_of(run_stage, "set_listeners") %}{{ add_listener(*entry) }}{% endfor %}
-    gateway-set-status:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "set_status") %}
-    gateway-status:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "status") %}
     gateway-tcp-binds:
       template: |
         {% from "_gateway-binds" import binds %}

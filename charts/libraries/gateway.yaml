@@ -12,8 +12,6 @@ spec:
     - routing
     - gateway-listeners
     - gateway-routes
-    plugins:
-    - gateway-api
   watchedResources:
     gatewayclasses:
       apiVersions:
@@ -456,6 +454,118 @@ spec:
         target: status:httproutes/shop/web
         pattern: 'reason: RefNotPermitted'
   templateSnippets:
+    frontends/79-gateway-services:
+      template: '{{ translate("haptic:frontends/79-gateway-services", none) }}'
+    _gateway-existing-service:
+      template: '{{ translate("haptic:_gateway-existing-service", item) }}'
+    frontends/80-gateway-classes:
+      template: '{{ translate("haptic:frontends/80-gateway-classes", none) }}'
+    gateway-class:
+      template: '{{ translate("haptic:gateway-class", item) }}'
+    frontends/80-gateway-tenants:
+      template: '{{ translate("haptic:frontends/80-gateway-tenants", none) }}'
+    _gateway-early-offer:
+      template: '{{ translate("haptic:_gateway-early-offer", item) }}'
+    _gateway-early-set:
+      template: '{{ translate("haptic:_gateway-early-set", item) }}'
+    _gateway-early-claims:
+      template: '{{ translate("haptic:_gateway-early-claims", item) }}'
+    _gateway-early-name:
+      template: '{{ translate("haptic:_gateway-early-name", item) }}'
+    frontends/81-gateway-claims:
+      template: '{{ translate("haptic:frontends/81-gateway-claims", none) }}'
+    gateway-claims:
+      template: '{{ translate("haptic:gateway-claims", item) }}'
+    gateway-set-claims:
+      template: '{{ translate("haptic:gateway-set-claims", item) }}'
+    frontends/82-gateway-ports:
+      template: '{{ translate("haptic:frontends/82-gateway-ports", none) }}'
+    gateway-pod-ports:
+      template: '{{ translate("haptic:gateway-pod-ports", item) }}'
+    gateway-own-ports:
+      template: '{{ translate("haptic:gateway-own-ports", item) }}'
+    gateway-port:
+      template: '{{ translate("haptic:gateway-port", item) }}'
+    frontends/83-gateway-listeners:
+      template: '{{ translate("haptic:frontends/83-gateway-listeners", none) }}'
+    gateway-listeners:
+      template: '{{ translate("haptic:gateway-listeners", item) }}'
+    gateway-set-listeners:
+      template: '{{ translate("haptic:gateway-set-listeners", item) }}'
+    units/45-gateway-shared-tenants:
+      template: '{{ translate("haptic:units/45-gateway-shared-tenants", none) }}'
+    _gateway-shared-tenant:
+      template: '{{ translate("haptic:_gateway-shared-tenant", item) }}'
+    units/59-gateway-host-owners:
+      template: '{{ translate("haptic:units/59-gateway-host-owners", none) }}'
+    _gateway-host-claims:
+      template: '{{ translate("haptic:_gateway-host-claims", item) }}'
+    units/59-gateway-host-wildcards:
+      template: '{{ translate("haptic:units/59-gateway-host-wildcards", none) }}'
+    _gateway-host-guard:
+      template: '{{ translate("haptic:_gateway-host-guard", item) }}'
+    units/60-gateway-policies:
+      template: '{{ translate("haptic:units/60-gateway-policies", none) }}'
+    gateway-policy:
+      template: '{{ translate("haptic:gateway-policy", item) }}'
+    units/61-gateway-httproutes:
+      template: '{{ translate("haptic:units/61-gateway-httproutes", none) }}'
+    _gateway-closed-route:
+      template: '{{ translate("haptic:_gateway-closed-route", none) }}'
+    gateway-httproute:
+      template: '{{ on_failure(render="_gateway-closed-route") }}{{ translate("haptic:gateway-httproute", item) }}'
+    units/62-gateway-grpcroutes:
+      template: '{{ translate("haptic:units/62-gateway-grpcroutes", none) }}'
+    gateway-grpcroute:
+      template: '{{ on_failure(render="_gateway-closed-route") }}{{ translate("haptic:gateway-grpcroute", item) }}'
+    units/63-gateway-tlsroutes:
+      template: '{{ translate("haptic:units/63-gateway-tlsroutes", none) }}'
+    gateway-tlsroute:
+      template: '{{ translate("haptic:gateway-tlsroute", item) }}'
+    units/64-gateway-tcproutes:
+      template: '{{ translate("haptic:units/64-gateway-tcproutes", none) }}'
+    gateway-tcproute:
+      template: '{{ translate("haptic:gateway-tcproute", item) }}'
+    units/65-gateway-backends:
+      template: '{{ translate("haptic:units/65-gateway-backends", none) }}'
+    gateway-backend:
+      template: '{{ translate("haptic:gateway-backend", item) }}'
+    units/66-gateway-statuses:
+      template: '{{ translate("haptic:units/66-gateway-statuses", none) }}'
+    gateway-service:
+      template: '{{ translate("haptic:gateway-service", item) }}'
+    gateway-status:
+      template: '{{ translate("haptic:gateway-status", item) }}'
+    gateway-set-status:
+      template: '{{ translate("haptic:gateway-set-status", item) }}'
+    gateway-policy-status:
+      template: '{{ translate("haptic:gateway-policy-status", item) }}'
+    units/67-gateway-kept-services:
+      template: '{{ translate("haptic:units/67-gateway-kept-services", none) }}'
+    _gateway-keep-service:
+      template: '{{ translate("haptic:_gateway-keep-service", item) }}'
+    units/68-gateway-backend-problems:
+      template: '{{ translate("haptic:units/68-gateway-backend-problems", none) }}'
+    units/68-gateway-patterns:
+      template: '{{ translate("haptic:units/68-gateway-patterns", none) }}'
+    _gateway-neighbours:
+      template: '{{ translate("haptic:_gateway-neighbours", item) }}'
+    _gateway-patterns:
+      template: '{{ translate("haptic:_gateway-patterns", item) }}'
+    units/68-gateway-shared-hosts:
+      template: '{{ translate("haptic:units/68-gateway-shared-hosts", none) }}'
+    _gateway-shared-ingress:
+      template: '{{ translate("haptic:_gateway-shared-ingress", item) }}'
+    _gateway-shared-route:
+      template: '{{ translate("haptic:_gateway-shared-route", item) }}'
+    _gateway-holder:
+      template: '{{ translate("haptic:_gateway-holder", item) }}'
+    _gateway-ingress-hosts:
+      template: '{{ translate("haptic:_gateway-ingress-hosts", item) }}'
+    _gateway-route-hosts:
+      template: '{{ translate("haptic:_gateway-route-hosts", item) }}'
+    _gateway-moved-paths:
+      template: '{{ translate("haptic:_gateway-moved-paths", item) }}'
     _gateway-clients:
       template: |
         {# HAProxy shares one session cache among all sockets and does not verify a resumed session again. A certificate therefore
@@ -572,18 +682,6 @@ spec:
         {{ render_each("gateway-hops", gateways) }}
     _gateway:
       template: |
-        {# Runs a stage of the plugin `gateway-api` for `item`, and returns its value. #}
-        {% macro run_stage(name, kind=none, object=item) %}
-          {{ returns(translate("haptic_gateway_" ~ name, {"item": object, "kind": kind, "settings": {"namespace": installation.namespace,
-              "controller": gateway_controller, "bind_address": bind_address, "untrusted_tenants": untrusted_tenants,
-              "unenforced_access_control": unenforced_access_control,
-              "has_defaults": annotation_vocabularies is defined and default_annotations | bool,
-              "http3": http3 is defined and http3.enabled is true,
-              "sharing": {"gateways": shared_gateways, "http_port": http_port, "https_port": https_port | default(none),
-                  "public_https_port": public_https_port, "tls_passthrough": tls_passthrough is true,
-                  "ingress_status": installation | dig("ingress_status")} if shared_gateways else {} }})) }}
-        {% endmacro %}
-
         {# Names the second hop of a port. Abstract sockets belong to the network namespace, so the name includes the address. #}
         {% macro hop_name(gateway, port, mode) %}
           {{- ([bind_address or "", http_port, gateway, port, mode] | join(" ") | sha256)[:32] }}
@@ -600,40 +698,6 @@ spec:
     frontend/49-gateway-clients:
       template: |
         {% if _before_lookup %}{{ _before_lookup }}{% endif %}
-    frontends/79-gateway-services:
-      template: |
-        {% if gateway_services.enabled and resources.gateways is defined %}
-          {{ render_each("_gateway-existing-service", resources.services.select("metadata.namespace", [installation.namespace])) }}
-        {% endif %}
-    frontends/80-gateway-classes:
-      template: |
-        {# The annotation divides the classes among installations that have the same controller name. #}
-        {% if resources.gatewayclasses is defined and resources.gateways is defined %}
-          {% set own = namespace(classes=[]) %}
-          {% for class in resources.gatewayclasses.select("spec.controllerName", [gateway_controller])
-              if class | dig("metadata", "annotations", "haptic.rs/controller-namespace") in [none, installation.namespace] %}
-            {% set own.classes = own.classes + [class] %}
-          {% endfor %}
-          {{ render_each("gateway-class", own.classes) }}
-        {% endif %}
-    frontends/81-gateway-claims:
-      template: |
-        {% set classes = collected_keys("gateway-classes") | map("first") | list %}
-        {% if classes %}
-          {{ render_each("gateway-claims", resources.gateways.select("spec.gatewayClassName", classes)) }}
-          {{ render_each("gateway-set-claims", resources.listenersets.list() if resources.listenersets is defined else []) }}
-        {% endif %}
-    frontends/82-gateway-ports:
-      template: |
-        {{ render_each("gateway-pod-ports" if gateway_services.enabled else "gateway-own-ports", ["all"]) }}
-        {{ render_each("gateway-port", collected_keys("gateway-port-claims") | map("batch", 2) | map("first") | unique) }}
-    frontends/83-gateway-listeners:
-      template: |
-        {% set classes = collected_keys("gateway-classes") | map("first") | list %}
-        {% if classes %}
-          {{ render_each("gateway-listeners", resources.gateways.select("spec.gatewayClassName", classes)) }}
-          {{ render_each("gateway-set-listeners", resources.listenersets.list() if resources.listenersets is defined else []) }}
-        {% endif %}
     frontends/84-gateway:
       template: |
         {% set classes = collected_keys("gateway-classes") | map("first") | list %}
@@ -650,80 +714,4 @@ spec:
         {% if "tcp" in modes or "terminate" in modes %}
         {% include "_gateway-tcp-frontend" %}
         {% endif %}
-        {% endif %}
-    gateway-class:
-      template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "class") %}
-    units/45-gateway-shared-tenants:
-      template: |
-        {% for name in ["httproutes", "grpcroutes"] if shared_gateways and untrusted_tenants and resources[name] is defined %}
-          {{ render_each("_gateway-shared-tenant", resources[name].list()) }}
-        {% endfor %}
-    units/60-gateway-policies:
-      template: |
-        {% if resources.backendtlspolicies is defined and collected_keys("gateway-classes") %}
-          {{ render_each("gateway-policy", resources.backendtlspolicies.list()) }}
-        {% endif %}
-    units/61-gateway-httproutes:
-      template: |
-        {% if resources.httproutes is defined and collected_keys("gateway-classes") %}
-          {{ render_each("gateway-httproute", resources.httproutes.list()) }}
-        {% endif %}
-    units/62-gateway-grpcroutes:
-      template: |
-        {% if resources.grpcroutes is defined and collected_keys("gateway-classes") %}
-          {{ render_each("gateway-grpcroute", resources.grpcroutes.list()) }}
-        {% endif %}
-    units/63-gateway-tlsroutes:
-      template: |
-        {% if resources.tlsroutes is defined and collected_keys("gateway-classes") %}
-          {{ render_each("gateway-tlsroute", resources.tlsroutes.list()) }}
-        {% endif %}
-    units/64-gateway-tcproutes:
-      template: |
-        {% if resources.tcproutes is defined and collected_keys("gateway-classes") %}
-          {{ render_each("gateway-tcproute", resources.tcproutes.list()) }}
-        {% endif %}
-    units/65-gateway-backends:
-      template: |
-        {{ render_each("gateway-backend", collected_keys("gateway-backends")) }}
-    units/66-gateway-statuses:
-      template: |
-        {% set classes = collected_keys("gateway-classes") | map("first") | list %}
-        {% if classes %}
-          {% set gateways = resources.gateways.select("spec.gatewayClassName", classes) %}
-          {{ render_each("gateway-service", gateways if gateway_services.enabled else []) }}
-          {{ emit("_gateway-tracks-binds") }}
-          {{ render_each("gateway-status", gateways) }}
-          {{ render_each("gateway-set-status", resources.listenersets.list() if resources.listenersets is defined else []) }}
-          {{ render_each("gateway-policy-status", resources.backendtlspolicies.list() if resources.backendtlspolicies is defined else []) }}
-        {% endif %}
-    units/67-gateway-kept-services:
-      template: |
-        {% if gateway_services.enabled and resources.gateways is defined %}
-          {{ render_each("_gateway-keep-service", resources.gateways.list()) }}
-        {% endif %}
-    units/68-gateway-shared-hosts:
-      template: |
-        {# On the ports of the Ingresses, the engine looks up a host that a shared Gateway holds in that Gateway's tables. The names of
-           these maps sort after those of the routes, so that a host is added after its routes and deleted before them. #}
-        {% if shared_gateways %}
-          {% from "ingress-classes" import each_ingress %}
-          {% set kinds = ["httproutes", "grpcroutes"] %}
-          {{ each_ingress("_gateway-shared-ingress") }}
-          {% for name in kinds if resources[name] is defined %}{{ render_each("_gateway-shared-route", resources[name].list()) }}{% endfor %}
-          {{ render_each("_gateway-holder", collected_keys("_gateway-route-claims")) }}
-          {{ each_ingress("_gateway-ingress-hosts") }}
-          {% for name in kinds if resources[name] is defined %}{{ render_each("_gateway-route-hosts", resources[name].list()) }}{% endfor %}
-          {% macro route_of(key) %}{{ returns(resources[key[0] | lower ~ "s"].get_single(key[1], key[2])) }}{% endmacro %}
-          {{ render_each("_gateway-moved-paths", results_of(route_of, collected_keys("_gateway-moving-routes"))) }}
-          {% for id in shared_gateways if not collected_keys("gateways", id) %}
-            {{ warn("shared_gateways lists " ~ id ~ ", which is not a Gateway of haptic's classes", reason="UnresolvedReference",
-                hint="create the Gateway, or fix the name") }}
-          {% endfor %}
-          {% if hook("frontend-gateway") | trim %}
-            {{ warn("the hook frontend-gateway does not apply to the listeners on the ports of the Ingresses",
-                hint="move its rules to the hook routed, with the condition `{ var(txn.listener) -m found }`") }}
-          {% endif %}
         {% endif %}

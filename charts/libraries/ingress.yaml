@@ -8,8 +8,6 @@ spec:
   requires:
     libraries:
     - base
-    plugins:
-    - routes
   recommends:
     libraries:
     - ssl
@@ -275,6 +273,36 @@ spec:
       assertions:
       - type: deterministic
   templateSnippets:
+    units/37-haptic-backend-lines:
+      template: '{{ translate("haptic:units/37-haptic-backend-lines", none) }}'
+    units/39-route-policies:
+      template: '{{ translate("haptic:units/39-route-policies", none) }}'
+    _route-policy-targets:
+      template: '{{ translate("haptic:_route-policy-targets", none) }}'
+    _route-policy:
+      template: '{{ on_failure(render="_route-policy-targets") }}{{ translate("haptic:_route-policy", item) }}'
+    units/46-ingress-host-owners:
+      template: '{{ translate("haptic:units/46-ingress-host-owners", none) }}'
+    _ingress-host-claims:
+      template: '{{ translate("haptic:_ingress-host-claims", item) }}'
+    _ingress-host-owner:
+      template: '{{ translate("haptic:_ingress-host-owner", item) }}'
+    units/50-ingress:
+      template: '{{ translate("haptic:units/50-ingress", none) }}'
+    _ingress-closed:
+      template: '{{ translate("haptic:_ingress-closed", none) }}'
+    ingress:
+      template: '{{ on_failure(render="_ingress-closed") }}{{ translate("haptic:ingress", item) }}'
+    units/54-ingress-shared-paths:
+      template: '{{ translate("haptic:units/54-ingress-shared-paths", none) }}'
+    _ingress-shared-paths:
+      template: '{{ translate("haptic:_ingress-shared-paths", item) }}'
+    units/55-ingress-sharing:
+      template: '{{ translate("haptic:units/55-ingress-sharing", none) }}'
+    units/69-route-policy-statuses:
+      template: '{{ translate("haptic:units/69-route-policy-statuses", none) }}'
+    _route-policy-status:
+      template: '{{ translate("haptic:_route-policy-status", item) }}'
     _backend-rules:
       template: |
         {# Prints the `rules` in which a backend differs from a plain one. #}
@@ -308,66 +336,6 @@ spec:
         tcp-request content reject {{ "if" if name == "deny-list" else "unless" }} {{ name }}
         {% endfor %}
         {% if rules.is_misdirected %}http-request return status 421{% endif +%}
-    _backend:
-      template: |
-        {# Declares the backend `wanted` for a port of a Service, with the further `own_rules`. plugins/routing/routes/src/backends.rs has its fields. #}
-        {% set service = resources.services.get_single(wanted.namespace, wanted.service) %}
-        {% set resolved = translate("haptic_backend", {"backend": wanted, "service": (service.spec or {}) if service else none,
-            "topology_mode": service | dig("metadata", "annotations", "service.kubernetes.io/topology-mode"),
-            "slices": resources.endpointslices.fetch(wanted.namespace, wanted.service), "own_rules": own_rules or "",
-            "haproxy": haproxy.version, "use_app_protocol": use_app_protocol}) %}
-        {% set is_repeatable = resolved | dig("rules", "is_repeatable") %}
-        {% set own_texts = [own_rules] + (resolved | dig("rules", "directives") or []) %}
-        {% if resolved | dig("rules", "route_retry") %}{% include "_retried-backend" ignore missing %}{% endif %}
-        {# HTTP/2 has no header that ends a connection after one request. #}
-        {% if resolved.keywords | dig("proto") == "h2" and not is_repeatable %}
-          {% from "_connections" import reuses_for_unsafe_methods %}
-          {% if not result_of(reuses_for_unsafe_methods, own_texts) %}
-            {% set resolved = dict(resolved, keywords=dict(resolved.keywords, pool_max_conn=0)) %}
-          {% endif %}
-        {% endif %}
-        {# HAProxy cannot send a stream to another HTTP/2 server, so a dead one must leave the rotation. #}
-        {% from "_connections" import configures_checks %}
-        {% set needs_check = resolved.keywords | dig("proto") == "h2" and http2_check_milliseconds > 0 and not resolved.keywords | dig("check")
-            and not resolved.external and not wanted.is_upstream and collected("_connection-reuse", "checks") | length > 0
-            and not result_of(configures_checks, own_texts) %}
-
-        {% macro section(name, servers) %}
-          {% call backend(name, **resolved.profile) %}
-            {% set rules, external = resolved.rules, resolved.external %}
-            {% set _is_repeatable, _own_texts = is_repeatable, own_texts %}
-            {% if resolved.has_default_retries %}{% include "ingress-retries" %}{% endif +%}
-            {% set _rule_lines %}
-            {% if rules %}{% include "_backend-rules" %}{% endif %}
-            {% if own_rules %}{{ own_rules }}{% endif +%}
-            {% endset %}
-            {% set _rule_texts = [_rule_lines] %}
-            {{ _rule_lines }}
-            {% if external %}{% include "_external-name" %}{% endif %}
-            {% for name, address, port, disabled, spare in servers %}
-              {# With `port`, the check needs no TLS handshake. #}
-              {% set keywords = dict(resolved.keywords, check=true, port=port, inter=http2_check_milliseconds ~ "ms", fastinter="50ms", fall=2, rise=1)
-                  if needs_check else resolved.keywords %}
-              {{ server(name, address, port, weight=server_weight, merge=true, disabled=disabled, **keywords) }}
-              {% if spare %}{% include "_spare-server" %}{% endif %}
-            {% endfor %}
-            {% if resolved.profile.mode == "http" %}{% include "_last-rules" %}{% endif %}
-          {% endcall %}
-          {% if resolved.keywords | dig("proto") == "h2" %}
-            {{ map_entry("haptic-schemes.map", key=name, value="https" if resolved.keywords | dig("ssl") else "http", backends=[name]) }}
-          {% endif %}
-        {% endmacro %}
-
-        {{ section(wanted.name, resolved.servers) }}
-        {% if resolved.copies %}
-          {# `routed/99-nearby` selects the copy for the zone or the node of the HAProxy pod. #}
-          {% call try_part(field="the traffic distribution of Service " ~ wanted.service, severity="warning") %}
-            {% for copy in resolved.copies %}
-              {{ section(copy.name, copy.servers) }}
-              {% if copy.place %}{{ map_entry("nearby.map", key=[wanted.name, "|", copy.place], value=copy.name, backends=[copy.name]) }}{% endif %}
-            {% endfor %}
-          {% endcall %}
-        {% endif %}
     _denied-destinations:
       template: |
         {# The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` is an expression for the destination's port. #}
@@ -380,15 +348,18 @@ spec:
         {% for local in ["dst 127.0.0.0/8", "dst_is_local"] %}
         http-request deny deny_status 503 if { {{ port | literal }},concat() -m reg "^(${HAPTIC_OWN_PORTS-0}|{{ own[0] }}|{{ own[1] }})\$" } { {{ local | split | words }} } !{ var(txn.own_host) -m found }
         {% endfor %}
+    _each-ingress:
+      template: |
+        {% from "ingress-classes" import each_ingress %}
+        {{ each_ingress(snippet, field) if field else each_ingress(snippet) }}
     _external-name:
       template: |
         {# Connects to the name `external`. Each request waits for its address, so a new worker needs no warm-up, and a slow name server
-           delays no reload. The server without weight gets no traffic; it keeps the name in HAProxy's DNS cache. #}
+           delays no reload. #}
         {% if external.is_address %}
         http-request set-var(req.address) str({{ external.host }}),ipmask(32)
         {% else %}
         http-request do-resolve(req.address,haptic,{{ external_names.prefer }}) str({{ external.host }})
-        {{ server("dns_cache", external.host, external.port, weight=0, resolve_prefer=external_names.prefer) }}
         {% endif %}
         http-request return status 503 default-errorfiles unless { var(req.address) -m found }
         {% if external_names.denied_networks %}
@@ -397,35 +368,22 @@ spec:
         {% endif %}
         http-request set-dst var(req.address)
         {% with port = "int(" ~ external.port ~ ")" %}{% include "_denied-destinations" %}{% endwith %}
-    _ingress-annotations:
-      template: |
-        {# Sets `context` to the annotations of the Ingress `item`, and to what the filter needs to apply them. #}
-        {% set reports = true %}
-        {% from "_ingress-policies" import annotations, policies %}
-        {% set summary = collected("ingress-options", metadata.namespace, metadata.name) | first | default(none) %}
-        {% macro marks_of(host) %}
-          {{ returns(collected_keys("ingress-host-marks", metadata.namespace, host)
-              + collected_keys("ingress-host-marks", metadata.namespace, host | regex_replace("^[^.]*", "*"))) }}
-        {% endmacro %}
-        {% set hosts = (spec | dig("rules") or []) | map("dig", "host") | map("default", "", true) | map("string") | unique | list
-            if summary | dig("options", "like-nginx") else [] %}
-        {% set context = {"own": annotations, "defaults": default_annotations if default_annotations is mapping else {}, "summary": summary,
-            "is_read": facts is not none and (annotations or concerns_all) | bool, "policies": policies, "claimed": hook("handled-annotations"),
-            "marks": results_of(marks_of, hosts), "unenforced_access_control": unenforced_access_control, "haproxy": haproxy.version,
-            "settings": {"https_redirect": https_redirect, "public_https_port": public_https_port, "hsts": hsts}} %}
     _ingress-certificate:
       template: |
         {# Declares the certificate `tls` of an Ingress. #}
         {% from "_secrets" import find, declare_key_pair %}
         {% set secret, label = result_of(find, "secrets", *tls.secret), "Secret " ~ tls.secret | join("/") %}
+        {% set path = tls.field if tls.field is startingwith("spec.") else none %}
         {% if resources.secrets is undefined %}
-          {{ warn(tls.field ~ " has no effect, because the library ssl is not loaded", hint="add ssl to spec.libraryRefs") }}
+          {{ warn(tls.field ~ " has no effect, because the library ssl is not loaded", field=path, hint="add ssl to spec.libraryRefs") }}
         {% elif not secret %}
-          {{ warn(label ~ " does not exist", reason="UnresolvedReference", hint="create the Secret; until then its hosts get the default certificate") }}
+          {{ warn(label ~ " does not exist", reason="UnresolvedReference", detail="NotFound", field=(path ~ ".secretName") if path else none,
+              reference={"kind": "Secret", "namespace": tls.secret[0], "name": tls.secret[1]},
+              hint="create the Secret; until then its hosts get the default certificate") }}
         {% else %}
           {# An issuer may create the Secret empty and fill it once a challenge has passed through this Ingress. #}
           {% set is_filled = secret | dig("stringData", "tls.crt") or secret | dig("data", "tls.crt") %}
-          {% call try_part(field=tls.field ~ " (" ~ label ~ ")", severity="error" if is_filled else "warning") %}
+          {% call try_part(field=tls.field ~ " (" ~ label ~ ")", at=path, severity="error" if is_filled else "warning") %}
             {% if tls.invalid_hosts %}
               {{ warn(tls.field ~ ": hosts that are not lower-case DNS names are skipped: " ~ tls.invalid_hosts | join(", "),
                   reason="InvalidValue", severity="error", hint="fix the hosts") }}
@@ -434,99 +392,18 @@ spec:
             {% if pem and tls.entries == "plain" %}
               {{ crt_list_entry("https.crtlist", pem, sni=tls.hosts) }}
             {% elif pem %}
-              {% for entry in translate("haptic_ingress_certificate", {"metadata": metadata, "spec": spec if tls.entries == "annotated" else {},
-                  "names": tls.hosts or certificate_names(pem), "extra_hosts": declared.extra_hosts or {},
-                  "subjects": certificate_names(pem) if context | dig("summary", "options", "like-nginx") else []}) %}
+              {% for entry in translate("haptic_ingress_certificate", {"metadata": select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]),
+                  "spec": spec or {}, "names": tls.hosts or certificate_names(pem), "extra_hosts": extra_hosts,
+                  "subjects": certificate_names(pem) if is_like_nginx else []}) %}
                 {% if entry.ca %}{% include "_client-ca" %}{% else %}{{ crt_list_entry("https.crtlist", pem, sni=entry.sni) }}{% endif %}
               {% endfor %}
             {% endif %}
           {% endcall %}
         {% endif %}
-    _ingress-closed:
+    _ingress-outline:
       template: |
-        {# Closes a protected Ingress whose unit has failed before it could declare the paths to close, such as for its size. #}
-        {% set own, annotations = item.metadata.namespace, item | dig("metadata", "annotations") or {} %}
-        {% from "_ingress-guards" import close_paths %}
-        {% macro listed(value) %}{{ returns(value if value is sequence and value is not mapping else []) }}{% endmacro %}
-        {% set rules = result_of(listed, item | dig("spec", "rules")) or [{}] %}
-        {% set summary = collected("ingress-options", own, item.metadata.name) | first | default(none) %}
-        {% set has_policies = collected("_route-policy-targets", own, "ingress", item.metadata.name) or "haptic.rs/route-policy" in annotations %}
-
-        {# Closes the namespace's routes for a host. It needs no plugin. #}
-        {% macro close_host(rule) %}
-          {% set host = (rule | dig("host") or "") | string %}
-          {% if host | regex_match("^[a-z0-9.*-]{0,253}$") %}
-            {{ map_entry("closed-namespaces.map", key=own, value="true", guard=true) }}
-            {{ map_entry("closed-paths.map", key=[own, "|", host, "/"], value="true", guard=true) }}
-          {% endif %}
-        {% endmacro %}
-
-        {% if (summary.guarded if summary else has_policies or annotations or default_annotations) %}
-          {% call on_failure() %}{% for rule in rules %}{{ close_host(rule) }}{% endfor %}{% endcall %}
-          {% if summary or has_policies or result_of(close_paths, {}, "failed-and-restricted") %}
-            {{ warn("routes are closed with 403, because their access control cannot be enforced", reason="RouteClosed",
-                hint="fix the other findings of this Ingress") }}
-            {% for rule in rules %}
-              {% if untrusted_tenants and collected("ingress-host-owners", (rule | dig("host") or "") | string) | first | default(none) != own %}
-                {{ close_host(rule) }}
-              {% else %}
-                {# A few paths at a time stay within the plugin's limits. #}
-                {% for paths in result_of(listed, rule | dig("http", "paths")) | batch(32) | list or [[]] %}
-                  {% do result_of(close_paths, {"rules": [{"host": rule | dig("host"), "http": {"paths": paths}}],
-                      "defaultBackend": item | dig("spec", "defaultBackend")}, "now") %}
-                {% endfor %}
-              {% endif %}
-            {% endfor %}
-          {% endif %}
-        {% endif %}
-    _ingress-failed-path:
-      template: |
-        {# Closes the path of a `part` that has failed, so that its requests reach no other route. #}
-        {% from "route-declarations" import declare_route %}
-        {% set closing = part.closing %}
-        {% set is_closed | trim %}
-          {% if closing.has_target %}{% call try_part(field=part.field) %}
-            {{ declare_route(dict(closing.route, targets=[{"backend": "haptic-closed"}]), on_error="fail") }}true
-          {% endcall %}{% endif %}
-        {% endset %}
-        {% if is_closed or closing.is_guarded and closing.route.hosts %}
-          {% do translate("haptic_ingress_failed_path",
-              {"namespace": metadata.namespace, "hosts": [] if is_closed else closing.route.hosts, "path": closing.path}) %}
-        {% endif %}
-    _ingress-guards:
-      template: |
-        {# Closes the paths in `spec` of the Ingress `item`: `now`, or if its unit has `failed-and-restricted` access. Returns whether it does. #}
-        {% macro close_paths(spec, when) %}
-          {% macro facts_of(rule) %}{{ returns(collected("ingress-hosts", item.metadata.namespace, (rule | dig("host") or "") | string)) }}{% endmacro %}
-          {{ returns(translate("haptic_ingress_guards", {"namespace": item.metadata.namespace, "spec": spec, "when": when,
-              "annotations": item.metadata.annotations or {}, "default_annotations": default_annotations if default_annotations is mapping else {},
-              "facts": results_of(facts_of, spec | dig("rules") or []) if annotation_vocabularies is defined else none,
-              "normalize_paths": normalize_paths is true})) }}
-        {% endmacro %}
-    _ingress-host-claims:
-      template: |
-        {% set metadata = select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]) %}
-        {% set options = collected("ingress-options", metadata.namespace, metadata.name) | first | default(none) | dig("options") %}
-        {% do translate("haptic_ingress_host_claims", {"metadata": metadata, "spec": item.spec, "options": options}) %}
-    _ingress-host-owner:
-      template: |
-        {% do translate("haptic_ingress_host_owner", item[0]) %}
-    _ingress-policies:
-      template: |
-        {# Sets `annotations` to those of the Ingress `item` and of its RoutePolicies. `policies` has their names, and whether they close it. #}
-        {% set annotations, policies = item.metadata.annotations or {}, none %}
-        {% if collected("_route-policy-targets", item.metadata.namespace, "ingress", item.metadata.name) or "haptic.rs/route-policy" in annotations %}
-          {% macro applied(input) %}
-            {% call try_part(field="the list of its RoutePolicies") %}{{ returns(translate("haptic_policy_annotations", input)) }}{% endcall %}
-          {% endmacro %}
-          {% set policies = result_of(applied, {"namespace": item.metadata.namespace, "name": item.metadata.name, "annotations": annotations,
-              "reports": reports}) or {"annotations": annotations, "closed": true, "named": []} %}
-          {% set annotations = policies.annotations %}
-        {% endif %}
-    _ingress-shared-paths:
-      template: |
-        {% do translate("haptic_ingress_shared_paths", {"metadata": select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]),
-            "spec": item.spec, "extra_hosts": collected("_ingress-extra-hosts", item.metadata.namespace, item.metadata.name)}) %}
+        {# What `haptic migrate convert` reads of the Ingress `item`. #}
+        {% do file("outline_" ~ item.metadata.namespace ~ "_" ~ item.metadata.name, outline | tojson, sensitive=true) %}
     _ingress-sharing:
       template: |
         {# Warns both sides where a newer Ingress takes requests from one of another namespace. #}
@@ -580,6 +457,26 @@ spec:
         {% set ca, crl = result_of(read, object, "ca.crt", ""), result_of(read, object, "ca.crl", "?") %}
         {{ returns(object and {"has_certificates": ca | bool, "error": ca_error(ca),
             "revocations": "valid" if "-----END X509 CRL-----" in crl else "invalid" if crl else "absent"}) }}
+    _lookup-backend-lines:
+      template: |
+        {# Returns the lines of a backend before and after the operator's `own_rules`. #}
+        {% from "_connections" import configures_checks, reuses_for_unsafe_methods %}
+        {% set request = key[0] %}
+        {% set rules, external = request.rules, request.external %}
+        {% set _is_repeatable = rules | dig("is_repeatable") %}
+        {% set _own_texts = [request.own_rules] + (rules | dig("directives") or []) %}
+
+        {% set retries %}{% if request.has_default_retries %}{% include "ingress-retries" %}{% endif %}{% endset %}
+        {% set rule_lines %}{% if rules %}{% include "_backend-rules" %}{% endif %}{% endset %}
+        {% set _rule_texts = [rule_lines, request.own_rules] %}
+        {% set last_lines %}
+          {% if external %}{% include "_external-name" %}{% endif +%}
+          {% if request.is_http %}{% include "_last-rules" %}{% endif %}
+        {% endset %}
+
+        {{ returns({"before": [retries, rule_lines], "after": last_lines,
+            "reuses_for_unsafe_methods": result_of(reuses_for_unsafe_methods, _own_texts),
+            "allows_default_check": collected("_connection-reuse", "checks") | length > 0 and not result_of(configures_checks, _own_texts)}) }}
     _lookup-certificate:
       template: |
         {% from "_secrets" import find, declare_key_pair %}
@@ -592,11 +489,26 @@ spec:
       template: |
         {{ returns({"Err": "it needs the library annotations"}) }}
         {% with check = key[0] | fromjson %}{% include "_request-checks" ignore missing %}{% endwith %}
+    _lookup-claimed-annotations:
+      template: |
+        {{ returns(hook("handled-annotations") | split | list) }}
     _lookup-key-pair:
       template: |
         {% from "_secrets" import find, read %}
         {% set secret = result_of(find, "secrets", *key) %}
         {{ returns(secret and {"error": certificate_error(result_of(read, secret, "tls.crt", ""), result_of(read, secret, "tls.key", ""))}) }}
+    _lookup-own-rules:
+      template: |
+        {# Returns the operator's lines for an HTTP backend. #}
+        {% set wanted, owner = key %}
+        {% set text %}
+          {%- include "_route-backend" %}
+          {% if owner == "ingress" %}
+            {{- hook("ingress-backend-lines", variables={"item": item, "backend": wanted}) }}
+            {%- with backend = wanted %}{% include "ingress-backend-rules" %}{% endwith %}
+          {% endif %}
+        {% endset %}
+        {{ returns(text) }}
     _lookup-raw-text:
       template: |
         {% call try_part(field=name) %}
@@ -605,10 +517,9 @@ spec:
         {% endcall %}
     _lookup-rules:
       template: |
-        {# Returns whether the rules of a backend can be printed. #}
-        {% call try_part(field=name) %}
-          {% set printable %}{% with rules = key[0] %}{% include "_backend-rules" %}{% endwith %}{% endset %}{{ returns(true) }}
-        {% endcall %}
+        {# Fails if the rules of a backend cannot be printed. #}
+        {% set rules = key[0] %}
+        {% set printable %}{% include "_backend-rules" %}{% endset %}
     _lookup-secret-file:
       template: |
         {# Declares the file `name` for a server keyword. Its path is none without the Secret, and empty without the entry. #}
@@ -618,40 +529,15 @@ spec:
         {{ returns(secret and pem and (result_of(declare_key_pair, secret, name) if keyword == "crt" else ca_file(name, pem))) }}
     _lookup-yaml:
       template: |
-        {% call try_part(field=name) %}{{ returns(key[0] | fromyaml) }}{% endcall %}
+        {% call try_part(field=name, at="metadata.annotations['" ~ name | replace("annotation ", "") ~ "']") %}{{ returns(key[0] | fromyaml) }}{% endcall %}
     _route-backend:
       template: |
         {# The operator's lines for the HTTP backend `wanted` of a route. #}
         {{- hook("route-backend", variables={"backend": {"name": wanted.name, "namespace": wanted | dig("namespace"),
             "service": wanted | dig("service"), "port": wanted | dig("port")}}) -}}
-    _route-policy-status:
-      template: |
-        {% do translate("haptic_policy_status", {"metadata": select_keys(item.metadata, ["namespace", "name"]),
-            "targets": item | dig("spec", "targetRefs"), "controller": ingress_controller}) %}
-    _route-policy-targets:
-      template: |
-        {# Emits the targets of the RoutePolicy `item`, leniently, so that a policy with an error closes its routes. #}
-        {% set listed = item | dig("spec", "targetRefs") or item | dig("spec", "targetRef") or [] %}
-        {% for target in (listed if listed is sequence and listed is not mapping else [listed]) if target is mapping %}
-          {% set kind, section = (target.kind or "") | string | lower, (target.sectionName or "") | string %}
-          {{ emit("_route-policy-targets", key=[item.metadata.namespace, kind, (target.name or "") | string, section],
-              value={"name": item.metadata.name, "section": section}) }}
-          {% if kind == "ingress" %}{{ emit("_route-policy-kinds", key=[kind]) }}{% endif %}
-        {% endfor %}
-    _route-policy:
-      template: |
-        {# Reads the RoutePolicy `item`. Its targets remain if the unit fails, and are then closed. #}
-        {{ on_failure(render="_route-policy-targets") }}
-        {% include "_route-policy-targets" %}
-        {% call try_part(field="spec") %}
-          {% set known = namespace(settings=none) %}
-          {% if annotation_vocabularies is defined %}{% from "_annotations" import settings %}{% set known.settings = settings %}{% endif %}
-          {% do translate("haptic_policy_options",
-              {"metadata": select_keys(item.metadata, ["namespace", "name"]), "spec": item | dig("spec"), "settings": known.settings}) %}
-        {% endcall %}
     _secrets:
       template: |
-        {# Reads keys and certificates, which never reach a plugin. #}
+        {# Reads keys and certificates, which never reach the translator. #}
         {% macro find(resource, namespace_name, name) %}
           {{ returns(resources[resource].get_single(namespace_name, name) if resources[resource] is defined else none) }}
         {% endmacro %}
@@ -674,11 +560,6 @@ spec:
           {% macro text_of(source) %}{{ returns(result_of(read, result_of(find, *source), key) | trim ~ "\n") }}{% endmacro %}
           {{ returns(results_of(text_of, sources) | join) }}
         {% endmacro %}
-    _spare-server:
-      template: |
-        {# Takes the requests while outlier detection has ejected all servers. A cookie of its own lets affinity leave an ejected one. #}
-        {{ server(spare, address, port, weight=server_weight, merge=true, disabled=disabled,
-            cookie=(spare | hmac_sha256(affinity_cookie_key | default("haptic")))[:16], **resolved.spare_keywords) }}
     backends/40-ingress-closed:
       template: |
         {% from "_grpc" import is_grpc, set_grpc_status %}
@@ -734,74 +615,13 @@ spec:
         http-request disable-l7-retry unless { method GET HEAD OPTIONS }{{ or_http2 }}
         {% endif %}
         {% endif %}
-    ingress:
-      template: |
-        {# Declares the backends, map entries and certificates of the Ingress `item`. An error costs only its part. #}
-        {{ on_failure(render="_ingress-closed") }}
-        {% set metadata = select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]) %}
-        {% set spec = translate("haptic_ingress_owned_spec", {"metadata": metadata, "spec": item.spec or {}}) if untrusted_tenants else item.spec %}
-        {% macro facts_of(rule) %}{{ returns(collected("ingress-hosts", metadata.namespace, (rule | dig("host") or "") | string)) }}{% endmacro %}
-        {% set facts = results_of(facts_of, spec | dig("rules") or []) if annotation_vocabularies is defined else none %}
-        {% set context, concerns_all = none, default_annotations or (annotation_vocabularies or {}) | length > 1 %}
-        {% if item.metadata.annotations or concerns_all or facts and facts | select | first
-            or collected("_route-policy-targets", metadata.namespace, "ingress", metadata.name) %}
-          {% from "_ingress-annotations" import context %}
-        {% endif %}
-        {% for key in item.metadata.labels or {} if key | regex_match("^haptic[.]rs/|ingress[.]kubernetes[.]io/|haproxy[a-z.-]*/")
-            and key not in (item.metadata.annotations or {}) %}
-          {% do translate("haptic_misplaced_annotations", select_keys(item.metadata.labels, [key])) %}
-        {% endfor %}
-        {% set declared = translate("haptic_ingress", {"metadata": metadata, "spec": spec, "facts": facts, "annotations": context,
-            "normalize_paths": normalize_paths is true, "untrusted_tenants": untrusted_tenants, "tls_passthrough": tls_passthrough is true,
-            "needs_outline": _ingress_outlines is true}) %}
-        {% if declared.outline %}{% do file("outline_" ~ metadata.namespace ~ "_" ~ metadata.name, declared.outline | tojson, sensitive=true) %}{% endif %}
-        {% for key in declared.host_keys %}{{ emit("_ingress-host-users", key=key, value=item) }}{% endfor %}
-        {% if declared.rules %}
-          {# These apply to every path, so an error in them fails the whole Ingress. #}
-          {% set printable %}{% with rules = declared.rules %}{% include "_backend-rules" %}{% endwith %}{% endset %}
-        {% endif %}
-
-        {% macro declare(used) %}
-          {% call try_part(field=used.field) %}
-            {% set wanted = used.backend %}
-            {% set own_rules %}
-              {% if wanted | dig("kind") != "tcp" %}
-                {%- include "_route-backend" %}
-                {{- hook("ingress-backend-lines", variables={"item": item, "backend": wanted}) }}
-                {%- with backend = wanted %}{% include "ingress-backend-rules" %}{% endwith %}
-              {% endif %}
-            {% endset %}
-            {% include "_backend" %}{{ returns(true) }}
-          {% endcall %}
-        {% endmacro %}
-        {% set is_declared = results_of(declare, declared.backends) %}
-
-        {% macro route(part) %}
-          {% set needed = namespace(are_declared=true) %}
-          {% for position in part.backends if not is_declared[position] %}{% set needed.are_declared = false %}{% endfor %}
-          {% if needed.are_declared %}
-            {% call try_part(field=part.field) %}
-              {% if part.problem %}{{ fail(part.problem.message, hint=part.problem.hint) }}{% endif %}
-              {% for arguments, keys in part.entries %}{% for map, key in keys %}{{ map_entry(map, key=key, **arguments) }}{% endfor %}{% endfor %}
-              {{ returns(true) }}
-            {% endcall %}
-          {% endif %}
-        {% endmacro %}
-        {% for part in declared.parts %}
-          {% if not result_of(route, part) and part.closing %}{% include "_ingress-failed-path" %}{% endif %}
-        {% endfor %}
-        {% for tls in declared.certificates or [] %}{% include "_ingress-certificate" %}{% endfor %}
     route-declarations:
       template: |
         {# The calls that declare routes and their backends. docs/reference/routes.md describes their arguments. #}
 
         {# An invalid route is closed. With `on_error="fail"`, it fails the enclosing part instead. #}
         {% macro declare_route(route, on_error="close") %}
-          {% set support | trim %}{% if annotation_vocabularies is defined %}policies{% else %}{% include "_route-support" ignore missing %}{% endif %}{% endset %}
-          {% for arguments, keys in translate("haptic_route", {"route": dict(route, checks=[]) if route.checks else route, "checks": route.checks or [],
-              "on_error": on_error, "encoder": {"normalize_paths": normalize_paths is true, "support": support or "backends"}}) %}
-            {% for map, key in keys %}{{ map_entry(map, key=key, **arguments) }}{% endfor %}
-          {% endfor %}
+          {% do translate("haptic_route", {"route": dict(route, checks=[]) if route.checks else route, "checks": route.checks or [], "on_error": on_error}) %}
         {% endmacro %}
 
         {# Declares a backend with the endpoints of a Service port, or with the rules and servers of a call block. #}
@@ -819,10 +639,8 @@ spec:
             {% endcall %}
           {% else %}
             {% set trust = {"ca": ca_secret} if ca_secret else {"skip_verify": true} if skip_tls_verify else {} %}
-            {% set wanted = {"name": name, "namespace": service.namespace, "service": service.name, "port": service.port,
-                "kind": "timed" if mode == "http" else mode, "balance": balance, "policy": dict(trust, protocol=protocol) if protocol else trust, "options": options or {}} %}
-            {% set own_rules %}{% if mode == "http" %}{% include "_route-backend" %}{% endif %}{% endset %}
-            {% include "_backend" %}
+            {% do translate("haptic_backend", {"name": name, "namespace": service.namespace, "service": service.name, "port": service.port,
+                "kind": "timed" if mode == "http" else mode, "balance": balance, "policy": dict(trust, protocol=protocol) if protocol else trust, "options": options or {}}) %}
           {% endif %}
         {% endmacro %}
 
@@ -853,30 +671,3 @@ spec:
           {% set copy %}var(txn.backend),concat(|{{ place }}:"${HAPTIC_{{ place | upper }}-}"),map_str({{ map_file("nearby.map") }}){% endset %}
         use_backend %[var(txn.nearby_backend)] if { {{ copy }},set-var(txn.nearby_backend),nbsrv gt 0 }
         {% endfor %}
-    units/39-route-policies:
-      template: |
-        {% if resources.haptic_routepolicies is defined %}
-          {{ render_each("_route-policy", resources.haptic_routepolicies.list()) }}
-        {% endif %}
-    units/46-ingress-host-owners:
-      template: |
-        {% if untrusted_tenants %}
-          {% from "ingress-classes" import each_ingress %}
-          {{ each_ingress("_ingress-host-claims") }}
-          {{ render_each("_ingress-host-owner", collected_keys("ingress-host-claims")) }}
-        {% endif %}
-    units/50-ingress:
-      template: |
-        {% from "ingress-classes" import each_ingress %}
-        {{ each_ingress("ingress") }}
-    units/54-ingress-shared-paths:
-      template: |
-        {{ render_each("_ingress-shared-paths", contested("_ingress-host-users")) }}
-    units/55-ingress-sharing:
-      template: |
-        {{ render_each("_ingress-sharing", contested("_ingress-host-users")) }}
-    units/69-route-policy-statuses:
-      template: |
-        {% if resources.haptic_routepolicies is defined %}
-          {{ render_each("_route-policy-status", resources.haptic_routepolicies.list()) }}
-        {% endif %}

@@ -116,9 +116,12 @@ spec:
         {% endfor %}
         http-request lua.decide if { var(txn.waits) -m str firewall }
         {% endif %}
+    _lookup-granted-secrets:
+      template: |
+        {{ returns(request_plugin_secrets(name)) }}
     _request-checks:
       template: |
-        {# Reads the Secrets of a check, and declares it for the request host. Secrets never reach a filter plugin. #}
+        {# Reads the Secrets of a check, and declares it for the request host. Secrets never reach the translator. #}
         {% from "_secrets" import find, read %}
 
         {# Returns `{entries}` with a pair of name and text for each key, or `{error}`. #}
@@ -179,7 +182,7 @@ spec:
         {% endfor %}
         {% if total.cost > 32768 %}
           {{ warn("some users in the Secrets of namespace " ~ item[0] ~ " cannot log in, because their hashes cost too much in total",
-              reason="LimitExceeded", hint="use a lower cost, or auth-url; `haptic docs annotations#passwords` has the limit") }}
+              reason="LimitExceeded", hint="use a lower cost, or auth-url; `haptic docs authentication#passwords` has the limit") }}
         {% endif %}
     backends/36-firewall:
       template: |

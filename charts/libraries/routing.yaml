@@ -19,6 +19,8 @@ spec:
         local MILLISECONDS = { us = 0.001, [""] = 1, ms = 1, s = 1000, m = 60000, h = 3600000, d = 86400000 }
         -- A client writes the headers and the only message of a gRPC call within this time.
         local MESSAGE_DELAY_MS = 5
+        -- A short body with a length is no stream, so it may take longer.
+        local SHORT_BODY_BYTES, SHORT_BODY_DELAY_MS = 8192, 250
         -- A full buffer does not wake the stream.
         local POLL_MS = 250
 
@@ -60,7 +62,9 @@ spec:
         end
 
         core.register_action("haptic_await_message", { "http-req" }, function(txn)
-          local is_waiting = txn.f:req_body_len() == 0 and has_time_left(txn, "txn.message_deadline", MESSAGE_DELAY_MS)
+          local bytes, delay = tonumber(txn.sf:req_fhdr("content-length")), SHORT_BODY_DELAY_MS
+          if not bytes or bytes > SHORT_BODY_BYTES then bytes, delay = 1, MESSAGE_DELAY_MS end
+          local is_waiting = txn.f:req_body_len() < bytes and has_time_left(txn, "txn.message_deadline", delay)
           return is_waiting and act.YIELD or act.CONTINUE
         end)
 
@@ -374,14 +378,15 @@ spec:
     _decision-rules:
       template: |
         {# The rules that only the last call of the engine has. #}
+        {% from "_engine-result" import edit_offsets %}
         http-request set-timeout client var(txn.client_timeout) if { var(txn.client_timeout) -m found }
         # A request whose body is buffered or mirrored may expect 100 Continue first.
         http-request wait-for-body time {{ tunnel_timeout }} at-least 1 if { var(txn.waits) -m str body }
         http-request lua.decide if { var(txn.waits) -m str body }
         # The edits of the response. If the action fails, so does the rule after it, and with that the response.
         {% if haproxy.at_least(3, 4) %}
-        http-after-response del-headers-bin var(txn.edits),bytes(1024) if { var(txn.edits),length gt 1024 }
-        http-after-response add-headers-bin var(txn.edits),bytes(1280) if { var(txn.edits),length gt 1024 }
+        http-after-response del-headers-bin var(txn.edits),bytes({{ edit_offsets.response_names }}) if { var(txn.edits),length gt {{ edit_offsets.response_names }} }
+        http-after-response add-headers-bin var(txn.edits),bytes({{ edit_offsets.response_fields }}) if { var(txn.edits),length gt {{ edit_offsets.response_names }} }
         {% endif %}
         http-after-response lua.edit_response if { var(txn.edits_response) -m found }
         {# No rule can deny a response. But an empty block is invalid, and HAProxy cannot store a name of 256 characters. #}
@@ -394,6 +399,7 @@ spec:
     _engine-call:
       template: |
         {# One call of the request engine for `_stages`. host/pod/request-module/src/result.rs writes its result. #}
+        {% from "_engine-result" import edit_offsets, later_variables, named_headers, result_variables %}
         {% macro field(number) %}var(txn.decision),field({{ number }},' '){% endmacro %}
         {% set decides = "decision" in _stages %}
         {% set continues = (["forward", "upload"] if _has_uploads else ["forward"]) if decides else ["after-" ~ _stages | last] %}
@@ -406,14 +412,14 @@ spec:
         http-request set-src {{ field(4) }}
         {% endif %}
         {% set has_listeners = not _lacks_listeners or gateway_controller is defined and shared_gateways %}
-        {# The variables in the order of their fields, each with the stages that set it. Only later calls read the last four. #}
-        {% set variables = [["txn.scheme", ["client"]], ["txn.listener", ["route"] if has_listeners else []], ["txn.host", ["key"]],
-            ["txn.route", ["route"]], ["txn.backend", ["route", "decision"]], ["txn.path", ["key", "slashes"]], ["txn.request_id", ["identity"]],
-            ["txn.hsts", ["hsts"]]] + ([] if decides else [["req.hop", ["client"]], ["req.moved", ["route"]], ["txn.sent_target", ["target"]],
-            ["txn.sent_forwarding", ["forwarding"]]]) %}
-        {% for name, setters in variables %}
-          {% if setters | select("in", _stages) | list %}
-        http-request set-var({{ name }},ifnotempty) {{ field(loop.index + 5) }}{% if name in ["txn.hsts", "txn.sent_forwarding"] %},url_dec{% endif +%}
+        {# The stages that set each variable. #}
+        {% set setters = {"txn.scheme": ["client"], "txn.listener": ["route"] if has_listeners else [], "txn.host": ["key"],
+            "txn.route": ["route"], "txn.backend": ["route", "decision"], "txn.path": ["key", "slashes"], "txn.request_id": ["identity"],
+            "txn.hsts": ["hsts"], "req.hop": ["client"], "req.moved": ["route"], "txn.sent_target": ["target"],
+            "txn.sent_forwarding": ["forwarding"]} %}
+        {% for variable in result_variables + ([] if decides else later_variables) %}
+          {% if setters[variable.name] | select("in", _stages) | list %}
+        http-request set-var({{ variable.name }},ifnotempty) {{ field(variable.field) }}{% if variable.is_escaped %},url_dec{% endif +%}
           {% endif %}
         {% endfor %}
         {% if "route" in _stages %}
@@ -435,12 +441,11 @@ spec:
         {% if decides or "target" in _stages %}http-request set-pathq %[{{ field(5) }}] if { {{ field(5) }} -m len gt 0 }{% endif +%}
         {% if haproxy.at_least(3, 4) %}
         http-request del-headers-bin var(txn.edits)
-        http-request add-headers-bin var(txn.edits),bytes(256)
+        http-request add-headers-bin var(txn.edits),bytes({{ edit_offsets.request_fields }})
         {% else %}
         http-request del-header x-forwarded -m beg if { var(txn.edits) -m beg 1 }
         http-request del-header x-real-ip if { var(txn.edits) -m beg 1 }
-          {% for name in ["X-Request-ID", "X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port", "X-Real-IP", "X-Scheme",
-              "X-Forwarded-Scheme", "X-Original-Forwarded-For"] %}
+          {% for name in named_headers %}
         http-request add-header {{ name }} %[var(txn.edits),field({{ loop.index + 1 }},\n)] if { var(txn.edits),field({{ loop.index + 1 }},\n) -m len gt 0 }
           {% endfor %}
         {% endif %}
@@ -464,6 +469,37 @@ spec:
           {{- counted(([none, none] if is_first else ["var(txn.host)", "var(txn.path)"]) + [none if _lacks_listeners else "ssl_fc_sni,lower"]) }}
           {#- A format copies its text byte by byte, so the call appends the headers. #}
           {{- lines(["url", "pathq", "req.hdrs,set-var(req.haptic_headers),length"]) }}"
+    _engine-result:
+      template: |
+        {# Generated by `make generate` from host/pod/request-engine/src/result_format.rs. Do not edit. #}
+        {% set edit_offsets = {"request_fields": 256, "response_names": 1024, "response_fields": 1280} %}
+        {% set named_headers = [
+            "X-Request-ID",
+            "X-Forwarded-For",
+            "X-Forwarded-Proto",
+            "X-Forwarded-Host",
+            "X-Forwarded-Port",
+            "X-Real-IP",
+            "X-Scheme",
+            "X-Forwarded-Scheme",
+            "X-Original-Forwarded-For"
+        ] %}
+        {% set result_variables = [
+            {"name": "txn.scheme", "field": 6, "is_escaped": false},
+            {"name": "txn.listener", "field": 7, "is_escaped": false},
+            {"name": "txn.host", "field": 8, "is_escaped": false},
+            {"name": "txn.route", "field": 9, "is_escaped": false},
+            {"name": "txn.backend", "field": 10, "is_escaped": false},
+            {"name": "txn.path", "field": 11, "is_escaped": false},
+            {"name": "txn.request_id", "field": 12, "is_escaped": false},
+            {"name": "txn.hsts", "field": 13, "is_escaped": true}
+        ] %}
+        {% set later_variables = [
+            {"name": "req.hop", "field": 14, "is_escaped": false},
+            {"name": "req.moved", "field": 15, "is_escaped": false},
+            {"name": "txn.sent_target", "field": 16, "is_escaped": false},
+            {"name": "txn.sent_forwarding", "field": 17, "is_escaped": true}
+        ] %}
     _engine-settings:
       template: |
         {% set has_nginx = nginx_defaults is defined %}
@@ -527,13 +563,6 @@ spec:
     _max-headers:
       template: |
         {{ ([512] + hook("global") | directives("tune.http.maxhdr") | map("last") | list) | last | int -}}
-    _retried-backend:
-      template: |
-        {# Selects the hop that retries the POST and PATCH requests of the backend `wanted` on the statuses of its route. #}
-        {% set retry = resolved.rules.route_retry %}
-        {% if retry[1:] %}
-          {{ map_entry("retried-backends.map", key=wanted.name, value="retries=" ~ retry[0] ~ "&codes=" ~ retry[1:] | select("ne", "response-timeout") | join) }}
-        {% endif %}
     _route-support:
       template: |
         {# What `declare_route` may use with this library. #}

@@ -5,9 +5,6 @@ metadata:
   name: service-servers
 spec:
   revision: '1'
-  requires:
-    plugins:
-    - routes
   watchedResources:
     services:
       apiVersion: v1

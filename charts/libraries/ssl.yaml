@@ -141,7 +141,9 @@ spec:
         {% set crt = path | trim or none %}
         {% if default_certificate.name and not secret %}
         {{ warn("the default certificate Secret " ~ default_certificate.namespace ~ "/" ~ default_certificate.name ~ " does not exist",
-            reason="UnresolvedReference", hint="create the Secret; until then, clients without a matching certificate get " ~ ("a self-signed one" if fallback_certificate else "none")) }}
+            reason="UnresolvedReference", detail="NotFound",
+            reference={"kind": "Secret", "namespace": default_certificate.namespace, "name": default_certificate.name},
+            hint="create the Secret; until then, clients without a matching certificate get " ~ ("a self-signed one" if fallback_certificate else "none")) }}
         {% endif %}
         {% set tls = {"ssl": true, "crt": crt, "crt_list": crt_list_file("https.crtlist"),
             "fallback_certificate": not crt and fallback_certificate, "strict_sni": not crt and not fallback_certificate} %}

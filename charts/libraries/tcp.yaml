@@ -47,9 +47,9 @@ spec:
         {# Separate from the frontends, so that a change of endpoints renders only this snippet. #}
         {% macro declare(name, entry) %}
           {% call try_part(field="the TCP service " ~ name) %}
-            {% set own_rules, wanted = none, {"name": "tcp-service:" ~ name, "namespace": entry.namespace, "service": entry.service,
-                "port": entry.service_port, "kind": "tcp", "balance": "leastconn", "keywords": {"send_proxy_v2": entry | dig("send_proxy")}} %}
-            {% include "_backend" %}{{ returns(true) }}
+            {% do translate("haptic_backend", {"name": "tcp-service:" ~ name, "namespace": entry.namespace, "service": entry.service,
+                "port": entry.service_port, "kind": "tcp", "balance": "leastconn", "keywords": {"send_proxy_v2": entry | dig("send_proxy")}}) %}
+            {{ returns(true) }}
           {% endcall %}
         {% endmacro %}
         {# The frontend needs its backend even if the tenant's endpoints are unusable. #}

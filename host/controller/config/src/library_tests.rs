@@ -52,17 +52,12 @@ fn every_library_of_the_chart_is_bundled() {
 fn requirements_load_once_and_before_their_library() {
     let parts = "ingress routing route-policies route-access route-rules annotation-routes annotations";
     for (listed, loaded) in [
-        ("base ingress", "base ingress builtin:routes".to_owned()),
-        ("base annotations", format!("base {parts} builtin:routes")),
-        ("base ingress-nginx haproxytech", format!("base {parts} ingress-nginx haproxytech builtin:routes")),
-        ("base annotations haproxy-ingress", format!("base {parts} haproxy-ingress builtin:routes")),
-        ("ingress-nginx", format!("base ssl {parts} ingress-nginx builtin:routes builtin:nginx")),
-        (
-            "haproxytech gateway",
-            format!(
-                "base ssl {parts} haproxytech gateway-listeners gateway-routes gateway builtin:routes builtin:gateway-api"
-            ),
-        ),
+        ("base ingress", "base ingress".to_owned()),
+        ("base annotations", format!("base {parts}")),
+        ("base ingress-nginx haproxytech", format!("base {parts} ingress-nginx haproxytech")),
+        ("base annotations haproxy-ingress", format!("base {parts} haproxy-ingress")),
+        ("ingress-nginx", format!("base ssl {parts} ingress-nginx builtin:nginx")),
+        ("haproxytech gateway", format!("base ssl {parts} haproxytech gateway-listeners gateway-routes gateway")),
     ] {
         let listed: Vec<_> =
             listed.split(' ').map(|name| LoadedLibrary::from_bundled(BundledLibrary::find(name).unwrap())).collect();

@@ -202,7 +202,7 @@ fn searches_configuration_and_maps_case_insensitively() {
     );
     for found in &result.matches {
         assert_eq!(found.author.object.as_deref(), Some("Ingress shop/web"));
-        assert_in_manifest(&found.author.templates[0], "map_entry(");
+        assert_in_manifest(&found.author.templates[0], "haptic:ingress");
     }
     let numbered = fixture.explainer().lines("maps/path-prefix.map:1");
     assert_eq!(numbered.total, 1);
@@ -323,7 +323,7 @@ fn formats_results_for_terminal() {
         "shop.example/cart/pay goes to backend shop_web_web_82",
         "entry     maps/path-exact.map:1  shop.example/cart/pay shop_web_web_82",
         "object    Ingress shop/web (",
-        "template  HAProxyTemplateLibrary default/ingress, snippet ingress, line ",
+        "template  HAProxyTemplateLibrary default/ingress, snippet ingress (",
         "by        the exact path",
     ] {
         assert!(route.contains(expected), "{expected}:\n{route}");

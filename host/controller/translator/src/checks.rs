@@ -76,14 +76,28 @@ pub(crate) enum CheckOwner<'a> {
     Defaults(&'a str),
 }
 
+/// Returns the option and the name of each Secret that a check reads. A plugin reads those that it is granted.
+fn used_secrets(
+    translation: &mut Translation,
+    check: &serde_json::Value,
+    own: &[Secret],
+) -> Result<Vec<(&'static str, String)>> {
+    let Some(plugin) = check["plugin"].as_str() else {
+        return Ok(own.iter().map(|secret| (secret.option, secret.name.clone())).collect());
+    };
+
+    let granted: Vec<String> = translation.get(Query::new("granted-secrets", plugin, json!([])))?;
+    Ok(granted.into_iter().map(|name| ("plugins", name)).collect())
+}
+
 /// Reports a check that cannot be enforced, at the option of its first missing Secret.
-fn report_failure(translation: &mut Translation, tenant: &str, secrets: &[Secret], message: String) {
+fn report_failure(translation: &mut Translation, tenant: &str, secrets: &[(&str, String)], message: String) {
     let finding = Finding::warning(Reason::UnresolvedReference, message, "");
-    for secret in secrets {
-        let (namespace, name) = secret.name.split_once('/').unwrap_or((tenant, secret.name.as_str()));
+    for (option, reference) in secrets {
+        let (namespace, name) = reference.split_once('/').unwrap_or((tenant, reference.as_str()));
         if translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"])).is_null() {
             let finding = finding.referring_to("Secret", &format!("{namespace}/{name}"));
-            translation.warn_at_option(secret.option, finding.with_detail(Detail::NotFound));
+            translation.warn_at_option(option, finding.with_detail(Detail::NotFound));
             return;
         }
     }
@@ -124,7 +138,8 @@ pub(crate) fn declare(
         let result = result.unwrap_or(Err("it has no result".to_owned()));
         if let Err(problem) = &result {
             let message = format!("{} cannot be enforced: {problem}", pending.label);
-            report_failure(translation, tenant, &pending.secrets, message);
+            let secrets = used_secrets(translation, &check, &pending.secrets)?;
+            report_failure(translation, tenant, &secrets, message);
         }
         let settings::PendingCheck { stage, limit, callback, cookie_domain, .. } = pending;
         results.push(result.ok().map(|check| DeclaredCheck { check, stage, limit, callback, cookie_domain }));

@@ -90,7 +90,7 @@ const STAGES: &[Stage] = &[
     ]),
 
     // Options are read before any route, because canaries and client CAs concern other Ingresses too.
-    stage(INGRESS, "units/37-backend-lines", &[once(backends::publish_common_lines)]),
+    stage(INGRESS, "units/37-haptic-backend-lines", &[once(backends::publish_common_lines)]),
     stage(ANNOTATIONS, "units/38-default-annotations", &[once(defaults::read)]),
     stage(INGRESS, "units/39-route-policies", &[
         each("_route-policy", Objects(POLICIES), Item(policies::publish)).on_failure("_route-policy-targets", policies::publish_targets),

@@ -64,7 +64,7 @@ async fn explain_shows_object_template_and_route_but_no_secrets() -> Result<()> 
     {
         ensure!(line.out.contains(expected), "{expected}:\n{}", line.out);
     }
-    ensure!(line.out.contains("snippet ingress, line ") && line.out.contains("ingress.yaml:"), "{}", line.out);
+    ensure!(line.out.contains("snippet ingress (") && line.out.contains("ingress.yaml:"), "{}", line.out);
     let route = explain(&["--host", "https://api.shop.localhost/v1?x"])?;
     ensure!(
         route.code == 0 && route.out.contains("goes to backend shop_api_api_80, which has 2 servers"),

@@ -87,7 +87,7 @@ fn one_reference_loads_all_that_ingress_nginx_needs() -> Result<()> {
     workspace.write_manifest("ingress.json", &ingress("web", "shop.localhost", "/", &annotations, "web"))?;
     assert!(workspace.render("maps/path-prefix.map")?.contains("418"));
     let (_, explained) = workspace.run(&["explain", "--host", "shop.localhost"])?;
-    assert!(explained.contains("snippet ingress,") && explained.contains("policies  "), "{explained}");
+    assert!(explained.contains("snippet ingress (") && explained.contains("policies  "), "{explained}");
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! The address lists in ConfigMaps. An option names one as `NAMESPACE/NAME[:KEY]`.
 
-use crate::translation::{Collection, Finding, Query, Reason, Result, Translation};
+use crate::translation::{Collection, Detail, Finding, Query, Reason, Result, Translation};
 use route_model::{MAX_NETWORKS, text};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -77,7 +77,10 @@ pub(crate) fn resolve(
             Err(ListProblem { reason, message, hint }) => {
                 // This is a warning, because with an error the webhook would deny this object for a fault in the
                 // ConfigMap.
-                let finding = Finding::warning(reason, format!("{option}: {message}"), &hint);
+                let mut finding = Finding::warning(reason, format!("{option}: {message}"), &hint);
+                if !exists(translation, split(source).0) {
+                    finding = finding.with_detail(Detail::NotFound);
+                }
                 translation.warn_at_option(option, finding.referring_to("ConfigMap", split(source).0));
                 is_resolved = false;
             }
@@ -91,6 +94,14 @@ fn split(source: &str) -> (&str, &str) {
     source.split_once(':').unwrap_or((source, DEFAULT_KEY))
 }
 
+fn query(config_map: &str) -> Query {
+    Query::object("configmaps", &config_map.splitn(2, '/').collect::<Vec<_>>())
+}
+
+fn exists(translation: &mut Translation, config_map: &str) -> bool {
+    !translation.value(query(config_map).field(&["metadata", "name"])).is_null()
+}
+
 fn find_shared(translation: &mut Translation, source: &str) -> Result<LoadedList> {
     let loaded = LOADED.first(translation, (source,))?;
     Ok(loaded.unwrap_or_else(|| {
@@ -101,14 +112,12 @@ fn find_shared(translation: &mut Translation, source: &str) -> Result<LoadedList
 
 fn load(translation: &mut Translation, source: &str) -> Result<LoadedList> {
     let (config_map, key) = split(source);
-    let object = Query::object("configmaps", &config_map.splitn(2, '/').collect::<Vec<_>>());
-    let exists = !translation.value(object.clone().field(&["metadata", "name"])).is_null();
-    let content = translation.value(object.field(&["data", key]));
+    let content = translation.value(query(config_map).field(&["data", key]));
     let unresolved = |message: String, hint: &str| -> LoadedList {
         Err(ListProblem::new(Reason::UnresolvedReference, message, hint))
     };
 
-    if !exists {
+    if !exists(translation, config_map) {
         let message = format!("ConfigMap {config_map} does not exist, or is not watched");
         let hint = "create it; the configuration needs `watchedResources.configmaps: {apiVersion: v1, resources: \
             configmaps, store: on-demand}`, which the Helm chart and the library gateway set";

@@ -1,7 +1,7 @@
 //! Applies policies to an Ingress. Their fields replace its annotations, and keep their types.
 
 use crate::translation::{
-    FIX_ANNOTATION, Finding, Metadata, PartLabel, Reason, Result, Translation, distinct,
+    FIX_ANNOTATION, Finding, Metadata, PartLabel, Reason, Result, Translation, annotation_field, distinct,
     policies::{self, Level, MAX_POLICIES, POLICY_ANNOTATION, TARGETS},
     to_text,
 };
@@ -101,6 +101,7 @@ fn apply(
         satisfy::report_merge(translation, &contributions);
     }
     lists::expand(translation, &level.namespace, &mut parsed);
+    let field = problem.is_some().then(|| annotation_field(&key));
     let mut invalid = problem.or(invalid);
     let replaced: Vec<_> = parsed.annotations.keys().filter_map(|key| CheckFamily::for_option(key)).collect();
     annotations.retain(|key, _| {
@@ -130,7 +131,10 @@ fn apply(
         }
         annotations.insert(key, value);
     }
-    let closed = |problem| Finding::warning(Reason::RouteClosed, format!("routes are closed with 403: {problem}"), "");
+    let closed = |problem| {
+        let finding = Finding::warning(Reason::RouteClosed, format!("routes are closed with 403: {problem}"), "");
+        finding.at_optional(field.clone())
+    };
     if reports {
         findings.into_iter().chain(invalid.as_ref().map(closed)).for_each(|finding| translation.warn(&finding));
         for policy in level.scopes.iter().flatten() {

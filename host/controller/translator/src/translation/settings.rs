@@ -1,7 +1,7 @@
 //! The settings that several stages read.
 
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{Query, Result, Translation};
 
@@ -30,7 +30,11 @@ impl Translation<'_> {
 
     /// Returns the keys of the annotations that other libraries implement.
     pub(crate) fn claimed_annotations(&mut self) -> Result<Vec<String>> {
-        self.get(Query::hook("handled-annotations"))
+        if self.get(Query::is_blank("handled-annotations"))? {
+            return Ok(Vec::new());
+        }
+
+        self.get(Query::new("claimed-annotations", "", json!([])))
     }
 
     pub(crate) fn own_namespace(&mut self) -> Result<String> {
