@@ -32,7 +32,10 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         Err(error) => return assert!(lines.contains(&(error.position.line as usize)), "{error:?}"),
     };
     for document in documents {
-        document.for_each_scalar(&mut |_, _, position| assert!(lines.contains(&(position.line as usize))));
+        document.walk(&(), &mut |(): &(), _: &str, position: api::yaml::Position| {
+            assert!(lines.contains(&(position.line as usize)));
+            Some(())
+        });
         let value = document.into_value();
         let json = value.to_string();
         serde_json::from_str::<Value>(&json).expect("the store reads every object back from JSON");
