@@ -19,10 +19,11 @@ const ADDRESS: &str = "192.0.2.7";
 async fn on_demand_certificates_are_served_and_renewed() -> Result<()> {
     let on_demand = |object: &mut Value| {
         one_controller(object);
-        if let Some(secrets) = object.pointer_mut("/spec/watchedResources/secrets") {
-            secrets["store"] = "on-demand".into();
-        }
         if object["kind"] == "HAProxyTemplateConfig" {
+            object["spec"]["watchedResources"]["secrets"] = json!({
+                "apiVersion": "v1", "resources": "secrets", "store": "on-demand",
+                "indexBy": ["metadata.namespace", "metadata.name"],
+            });
             object["spec"]["controller"]["ingressStatus"] = json!({ "addresses": [ADDRESS] });
         }
     };

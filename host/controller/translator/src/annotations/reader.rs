@@ -134,7 +134,11 @@ impl<'a> TableReader<'a> {
         } else if let Some(expected) = self.set_option(annotation, key)? {
             self.is_closed |= key.access;
             if is_reported && (is_policy || !key.basic) {
-                let shown = if may_hold_credentials(annotation.name, key) { "***".to_owned() } else { excerpt(text) };
+                let shown = if may_hold_credentials(annotation.name, key) {
+                    "***".to_owned()
+                } else {
+                    excerpt(&annotation.as_written())
+                };
                 let message = format!("{label} has the invalid value `{shown}`; expected {expected}");
                 let finding = Finding::warning(Reason::InvalidValue, message, hint).error_if(service.is_none());
                 self.report(finding.at_optional(self.input.field(annotation.key)));

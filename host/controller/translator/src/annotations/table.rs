@@ -98,6 +98,14 @@ fn split(key: &str) -> (&str, &str) {
 // === impl Annotation ===
 
 impl Annotation<'_> {
+    /// Returns the value for a finding. The items of a list appear without JSON's brackets and quotes.
+    pub(super) fn as_written(&self) -> String {
+        match self.items {
+            Some(items) => items.iter().map(crate::translation::to_text).collect::<Vec<_>>().join(", "),
+            None => self.text.trim().to_owned(),
+        }
+    }
+
     pub(super) fn list(&self) -> ListSource<'_> {
         match self.items {
             Some(items) => ListSource::Items(items),
