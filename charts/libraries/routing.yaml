@@ -18,7 +18,7 @@ spec:
         local ERROR, NEED_ROOM, ABRT_DONE, SHUT_DONE, EOS = 0x4, 0x200, 0x10000, 0x20000, 0x40000
         local MILLISECONDS = { us = 0.001, [""] = 1, ms = 1, s = 1000, m = 60000, h = 3600000, d = 86400000 }
         -- A client writes the headers and the only message of a gRPC call within this time.
-        local MESSAGE_DELAY_MS = 5
+        local MESSAGE_DELAY_MS = 50
         -- A short body with a length is no stream, so it may take longer.
         local SHORT_BODY_BYTES, SHORT_BODY_DELAY_MS = 8192, 250
         -- A full buffer does not wake the stream.
