@@ -1,8 +1,6 @@
 //! A per-render cache of plugin filter results, stored as template values.
 //!
-//! Filters are pure, and templates call them repeatedly with the same few arguments. The plugin host also caches
-//! results, keyed by canonical JSON. This cache sits in front of it, because serializing the arguments and parsing the
-//! result costs several times as much as a built-in filter.
+//! Filters are pure, and templates call them repeatedly with the same few arguments.
 
 use std::collections::HashMap;
 
@@ -27,8 +25,7 @@ pub(crate) struct FilterCache {
 }
 
 /// The cache key of one call: the filter and its arguments. Each part is prefixed with its type and length, so that
-/// different calls never share a key. Equivalent arguments may have different keys, which the plugin host's cache
-/// covers.
+/// different calls never share a key. Equivalent arguments may have different keys.
 pub(crate) struct Key(Vec<u8>);
 
 // === impl FilterCache ===

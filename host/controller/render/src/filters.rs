@@ -16,7 +16,7 @@ use crate::{
     RawText, builtins,
     failure::Cause,
     filter_cache::Key,
-    session::{Caching, safe, try_with, with},
+    session::{ArgumentForm, safe, try_with, with},
     sink,
 };
 
@@ -210,7 +210,7 @@ impl PluginFilter {
         let named = named.iter().map(|(name, argument)| Ok(((*name).to_owned(), json(argument)?)));
         let named = named.collect::<Result<Vec<_>, Error>>()?;
         let call = FilterCall { filter: &self.name, value: &value, positional: &positional, named: &named };
-        let text = try_with(|session| session.call_filter(call, Caching::Use))?;
+        let text = try_with(|session| session.call_filter(call, ArgumentForm::Canonical))?;
         let result = serde_json::from_str::<Value>(&text).map_err(|error| {
             let filter = &self.name;
             Cause::system(FindingCode::PluginFailed, format!("filter `{filter}` returned invalid JSON: {error}"))

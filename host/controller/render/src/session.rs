@@ -176,11 +176,11 @@ pub(crate) fn with<T>(f: impl FnOnce(&mut Session) -> T) -> Result<T, Error> {
         .ok_or_else(|| Cause::usage("this function is available only during a render").into())
 }
 
-/// Whether the plugin host keeps the result of a filter call for the rest of the render.
+/// How a filter receives the JSON of its arguments.
 #[derive(Clone, Copy)]
-pub(crate) enum Caching {
-    Use,
-    Skip,
+pub(crate) enum ArgumentForm {
+    Canonical,
+    Verbatim,
 }
 
 /// Runs a fallible `f` on the session of this thread.
@@ -257,11 +257,11 @@ impl Session {
         self.records().findings.push(finding);
     }
 
-    pub(crate) fn call_filter(&mut self, call: FilterCall<'_>, caching: Caching) -> Result<String, Cause> {
+    pub(crate) fn call_filter(&mut self, call: FilterCall<'_>, form: ArgumentForm) -> Result<String, Cause> {
         let in_unit = self.in_unit();
-        let result = match caching {
-            Caching::Use => self.filters.call(call),
-            Caching::Skip => self.filters.call_uncached(call),
+        let result = match form {
+            ArgumentForm::Canonical => self.filters.call(call),
+            ArgumentForm::Verbatim => self.filters.call_verbatim(call),
         };
         result.map_err(|error| match error {
             FilterError::Rejected { .. } => Cause::data(FindingCode::InvalidValue, error.to_string()),

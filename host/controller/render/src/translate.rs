@@ -18,7 +18,7 @@ use crate::{
     failure::Cause,
     fallback,
     filters::{METERED_BYTES_PER_FUEL, json_into},
-    session::{Caching, try_with, with},
+    session::{ArgumentForm, try_with, with},
 };
 
 /// The functions that a filter may call.
@@ -58,15 +58,13 @@ fn run(state: &mut State, filter: &str, input: &[u8], nesting: usize) -> Result<
 
 /// Calls a filter until it has all its lookups, makes its calls, and returns its value.
 fn run_filter(state: &mut State, filter: &str, input: &[u8], nesting: usize) -> Result<Value, Error> {
-    // An outermost input describes one object, whereas many objects make the same nested request.
-    let caching = if nesting == 0 { Caching::Skip } else { Caching::Use };
     let mut found = Vec::new();
     for _ in (0..MAX_ROUNDS).filter(|_| nesting < MAX_NESTING) {
         let request = [br#"{"found":["#, &found[..], br#"],"input":"#, input, b"}"].concat();
         state.consume_fuel((request.len() / METERED_BYTES_PER_FUEL) as u64)?;
         let value = str::from_utf8(&request).expect("JSON is UTF-8");
         let text = try_with(|session| {
-            session.call_filter(FilterCall { filter, value, positional: &[], named: &[] }, caching)
+            session.call_filter(FilterCall { filter, value, positional: &[], named: &[] }, ArgumentForm::Verbatim)
         })?;
         let response: Response = serde_json::from_str(&text)
             .map_err(|error| Cause::usage(format!("filter `{filter}` returned no translation: {error}")))?;

@@ -58,8 +58,8 @@ pub struct DeclaredCheck {
 pub trait FilterSession: Send {
     fn call(&mut self, call: FilterCall<'_>) -> Result<String, FilterError>;
 
-    /// Calls a filter whose arguments are unlikely to recur.
-    fn call_uncached(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
+    /// Calls a filter without sorting the keys of its arguments.
+    fn call_verbatim(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
         self.call(call)
     }
 }

@@ -1,7 +1,4 @@
-//! Canonical JSON for filter arguments, so that equal values share a result cache entry.
-//!
-//! The guest also receives the canonical form. Otherwise, a result that depends on formatting (such as key order) could
-//! be served for a call that was formatted differently.
+//! Canonical JSON for filter arguments, so that a result cannot depend on their formatting or on the order of keys.
 
 use std::borrow::Cow;
 

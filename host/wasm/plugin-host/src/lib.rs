@@ -42,7 +42,6 @@ mod probe;
 mod rate_limit;
 mod report;
 pub mod request;
-mod result_cache;
 mod session;
 mod set;
 mod stack;

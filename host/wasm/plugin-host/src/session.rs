@@ -1,4 +1,4 @@
-//! The filter session of one render: one instance per plugin, and a result cache.
+//! The filter session of one render: one instance per plugin.
 
 use std::{
     collections::HashMap,
@@ -17,7 +17,6 @@ use crate::{
     limits::Limits,
     plugin::LoadedPlugin,
     report::printable,
-    result_cache::ResultCache,
     stack,
     ticker::InFlight,
     v1::template_filters::{self, FilterError as GuestError},
@@ -35,20 +34,12 @@ pub(crate) struct FilterEntry {
     pub(crate) plugin: Arc<LoadedPlugin>,
     /// The index of the plugin's instance in a session.
     pub(crate) slot: usize,
-    /// An ID that is unique among the filters of a set.
-    pub(crate) number: u32,
 }
 
 /// The filter state of one render.
-///
-/// Filters are pure, so results are cached by filter and canonical arguments. The name is enough to identify the
-/// module, generation and config, because a set has unique filter names and is immutable.
 pub(crate) struct Session {
     filters: Arc<FilterIndex>,
     instances: Vec<Option<Instance>>,
-    cache: ResultCache,
-    /// A reusable buffer for the lookup key, which avoids an allocation per call.
-    key: Vec<u8>,
 }
 
 pub(crate) struct Instance {
@@ -61,35 +52,19 @@ pub(crate) struct Instance {
 
 impl Session {
     pub(crate) fn new(filters: Arc<FilterIndex>) -> Self {
-        Self { filters, instances: Vec::new(), cache: ResultCache::default(), key: Vec::new() }
-    }
-
-    fn cached_call(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
-        let Self { filters, instances, cache, key } = self;
-        let rejected = |message: String| FilterError::Rejected { filter: call.filter.to_owned(), message };
-        let Some(entry) = filters.get(call.filter) else {
-            return Err(rejected(UNKNOWN_FILTER.to_owned()));
-        };
-        write_key(key, entry.number, call);
-        let hash = cache.hash(key);
-        if let Some(result) = cache.get(hash, key) {
-            return result.map(str::to_owned).map_err(|message| rejected(message.to_owned()));
-        }
-        let result = run(instances, entry, call)?;
-        cache.put(hash, key, result.as_deref().map_err(String::as_str));
-        result.map_err(rejected)
+        Self { filters, instances: Vec::new() }
     }
 }
 
 impl FilterSession for Session {
     fn call(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
         match canonical::Arguments::from_call(call) {
-            None => self.cached_call(call),
-            Some(arguments) => self.cached_call(arguments.for_filter(call.filter)),
+            None => self.call_verbatim(call),
+            Some(arguments) => self.call_verbatim(arguments.for_filter(call.filter)),
         }
     }
 
-    fn call_uncached(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
+    fn call_verbatim(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
         let rejected = |message: String| FilterError::Rejected { filter: call.filter.to_owned(), message };
         let entry = self.filters.get(call.filter).ok_or_else(|| rejected(UNKNOWN_FILTER.to_owned()))?;
         run(&mut self.instances, entry, call)?.map_err(rejected)
@@ -98,7 +73,7 @@ impl FilterSession for Session {
 
 fn run(
     instances: &mut Vec<Option<Instance>>,
-    FilterEntry { plugin, slot, .. }: &FilterEntry,
+    FilterEntry { plugin, slot }: &FilterEntry,
     call: FilterCall<'_>,
 ) -> Result<Result<String, String>, PluginFailure> {
     if instances.len() <= *slot {
@@ -144,19 +119,6 @@ pub(crate) fn apply(
 fn arguments(call: FilterCall<'_>) -> impl Iterator<Item = &str> {
     let named = call.named.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]);
     std::iter::once(call.value).chain(call.positional.iter().map(String::as_str)).chain(named)
-}
-
-/// Writes the cache key. Every part is length-prefixed, so different calls have different keys. A length that overflows
-/// belongs to a key that is too large to be cached.
-fn write_key(key: &mut Vec<u8>, filter: u32, call: FilterCall<'_>) {
-    let length = |length: usize| u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes();
-    key.clear();
-    key.extend_from_slice(&filter.to_le_bytes());
-    key.extend_from_slice(&length(call.positional.len()));
-    for part in arguments(call) {
-        key.extend_from_slice(&length(part.len()));
-        key.extend_from_slice(part.as_bytes());
-    }
 }
 
 // === impl Instance ===

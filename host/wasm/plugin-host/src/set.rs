@@ -127,8 +127,7 @@ impl PluginSet {
                 return Err(InvalidPluginSet::MixedModes { plugin: Arc::clone(name) });
             }
             for declared in plugin.filters() {
-                let number = u32::try_from(filters.len()).expect("the number of filters is limited");
-                let entry = FilterEntry { plugin: Arc::clone(&plugin), slot: plugins.len(), number };
+                let entry = FilterEntry { plugin: Arc::clone(&plugin), slot: plugins.len() };
                 if let Some(first) = filters.insert(declared.name.clone(), entry) {
                     let first = Arc::clone(first.plugin.name());
                     let second = Arc::clone(name);

@@ -38,12 +38,10 @@ pub(crate) fn measure(subject: &Subject, host: &PluginHost) -> Result<()> {
     render(subject, &set)
 }
 
-/// Reports the mean call time per batch. The first call with a value runs the guest; repeats are memoised by the
-/// session.
+/// Reports the mean call time per batch.
 fn calls(set: &PluginSet) -> Result<()> {
     let values: Vec<String> = (0..CALLS).map(|n| format!("\"10.{}.{}.1\"", n / 250, n % 250)).collect();
     let mut new = Samples::default();
-    let mut memoised = Samples::default();
     let mut native = Samples::default();
     let mut session = set.session();
     let mut call = |value: &String| {
@@ -51,9 +49,6 @@ fn calls(set: &PluginSet) -> Result<()> {
     };
     for batch in values.chunks_exact(BATCH as usize) {
         new.push(time_per_call(|| batch.iter().try_for_each(&mut call))?);
-    }
-    for batch in values[..MEMOISED].chunks_exact(BATCH as usize).cycle().take(CALLS / BATCH as usize) {
-        memoised.push(time_per_call(|| batch.iter().try_for_each(&mut call))?);
     }
     let parse = |value: &String| {
         black_box(value).trim_matches('"').parse().map(|address: IpAddr| {
@@ -64,7 +59,6 @@ fn calls(set: &PluginSet) -> Result<()> {
         native.push(time_per_call(|| batch.iter().try_for_each(parse))?);
     }
     new.print("filter ip_version, distinct values", "0.6 µs");
-    memoised.print(&format!("filter ip_version, memoised ({MEMOISED} values)"), "");
     native.print("native equivalent", "");
     Ok(())
 }

@@ -122,22 +122,6 @@ fn filters_return_json_and_reject_invalid_input() {
     assert_eq!(call("cidr_collapse", r#"["10.0.0.0/9","10.128.0.0/9"]"#, &[]).unwrap(), r#"["10.0.0.0/8"]"#);
     let error = call("ip_version", "\"10.0.0.256\"", &[]).unwrap_err();
     assert!(matches!(&error, FilterError::Rejected { filter, .. } if filter == "ip_version"), "{error}");
-    // The cached result is also a rejection.
-    assert!(matches!(call("ip_version", "\"10.0.0.256\"", &[]), Err(FilterError::Rejected { .. })));
-}
-
-#[test]
-#[ignore = "make test, alone"]
-fn filter_results_are_cached_per_session() {
-    let set = set_of_filters();
-    let call = FilterCall { filter: "ip_version", value: "\"::1\"", positional: &[], named: &[] };
-    let mut session = set.session();
-    for _ in 0..3 {
-        assert_eq!(session.call(call).unwrap(), "6");
-    }
-    assert_eq!(set.counters()["network"].calls, 1);
-    set.session().call(call).unwrap();
-    assert_eq!(set.counters()["network"].calls, 2);
 }
 
 #[test]

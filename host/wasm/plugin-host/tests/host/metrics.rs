@@ -43,7 +43,7 @@ fn exports_calls_failures_and_costs_per_plugin() {
     let set = plugin_set([hog, talker, reporter]);
     check_all(&set);
     let mut session = set.session();
-    for (filter, value) in [("talk", "1"), ("talk", "1"), ("talk", "2"), ("hog", "\"now\"")] {
+    for (filter, value) in [("talk", "1"), ("talk", "2"), ("hog", "\"now\"")] {
         let _ = session.call(FilterCall { filter, value, positional: &[], named: &[] });
     }
 
@@ -54,7 +54,6 @@ fn exports_calls_failures_and_costs_per_plugin() {
     };
     assert_eq!((calls("hog", "failed"), calls("talker", "valid"), calls("judge", "error")), (1, 1, 1));
     let filters = "plugin=\"talker\",contract=\"template-filter\"";
-    // The second call was served from the result cache.
     assert_eq!(value::<u64>(&scraped, &format!("haptic_plugin_calls_total{{{filters},verdict=\"answered\"}}")), 2);
     let failures = format!("haptic_plugin_failures_total{{{},reason=\"memory_limit\"}}", auxiliary("hog"));
     assert_eq!(value::<u64>(&scraped, &failures), 1);
