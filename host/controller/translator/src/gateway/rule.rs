@@ -286,6 +286,11 @@ impl RuleTranslator<'_, '_, '_> {
     }
 
     fn add_filter(&mut self, filter: RuleFilter, filtered: &mut CombinedFilters) -> Result<()> {
+        // A header modifier is compared with itself and with all earlier ones.
+        let edits = filter.count_header_edits(&filtered.filters);
+        self.translation.spend_names(edits)?;
+        self.translation.spend_comparisons(edits, edits)?;
+
         match (filter.kind.as_str(), &filter.request_mirror, &filter.external_auth) {
             ("ExtensionRef", ..) => match self.scope.find_policy(self.translation, &filter.extension_ref)? {
                 Ok(name) => filtered.policies.push(name),

@@ -86,6 +86,17 @@ struct Cors {
 }
 
 impl RuleFilter {
+    /// Counts the header edits of this filter and of the earlier ones.
+    pub(super) fn count_header_edits(&self, earlier: &Filters) -> usize {
+        let own = [&self.request_header_modifier, &self.response_header_modifier];
+        let added = [&earlier.request_add, &earlier.response_add].into_iter().flatten();
+        let removed = [&earlier.request_remove, &earlier.response_remove].into_iter().flatten();
+
+        own.iter().map(|edits| edits.set.len() + edits.add.len() + edits.remove.len()).sum::<usize>()
+            + added.map(|headers| headers.0.len()).sum::<usize>()
+            + removed.map(|names| names.0.len()).sum::<usize>()
+    }
+
     /// Adds a filter that refers to no other object. Returns the names of the headers whose edits are skipped.
     pub(super) fn apply(
         mut self,
