@@ -6,7 +6,7 @@ EVERYDAY := run build test test-libraries test-proxy test-cluster test-tools lin
 
 .PHONY: run
 run: toolchain announce-debug ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
-	@$(CONCURRENTLY) 'tests/tools/find-haproxy.sh >/dev/null' '$(MAKE) build-debug'
+	@$(CONCURRENTLY) 'tests/tools/find-haproxy.sh >/dev/null' '$(MAKE) build-debug FEATURES=--no-default-features'
 	@tests/tools/run-shop.sh $(DEBUG)
 
 .PHONY: build
@@ -109,7 +109,7 @@ authors-tools: build-debug ## Install the toolchains for Python and JavaScript p
 
 .PHONY: build-debug
 build-debug: plugins ## Build the debug binary with the built-in plugins
-	$(CARGO) build --bin haptic
+	$(CARGO) build --bin haptic $(FEATURES)
 	@$(RECORD_SOURCES)
 
 .PHONY: vet

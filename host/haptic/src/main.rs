@@ -38,6 +38,7 @@ use serde_json::json;
 use crate::cli::{Cli, Command};
 
 /// Objects arrive in bursts, and jemalloc returns the freed memory to the OS. `allocator.c` sets the decay time.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
